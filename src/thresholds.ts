@@ -126,6 +126,16 @@ export const THRESHOLDS = {
   loggedCommitBytes: 256 * 1024,
   /** The size of the commit log. A commit that does not fit syncs the shards' files instead. */
   commitLogBytes: 2 ** 20,
+  /** The size of the flush log. A full one is written to the shards' files. */
+  flushLogBytes: 512 * 1024,
+  /**
+   * The record bytes that a flush may put into the flush log, for each write that it saves and in total. Writing more a
+   * second time takes longer than that write.
+   */
+  loggedBytesPerWrite: 2048,
+  loggedFlushBytes: 64 * 1024,
+  /** The flush log's file is created after this many flushes could have used it, which a quiet server seldom has. */
+  flushesWithoutLog: 1024,
   /**
    * Without syncs, any batch of an AOF file may have to be dropped. The scan keeps one summary for this many batches,
    * so that its memory stays a small fraction of the file's size.

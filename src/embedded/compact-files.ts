@@ -60,7 +60,7 @@ async function compact(host: EmbeddedHost, acceptor: Acceptor, effects: ClockEff
 /** Reads the files of one shard, because a flush is recorded in all. */
 function mayHaveFlush(host: EmbeddedHost, { dataFiles, log }: Acceptor): boolean {
   try {
-    dataFiles.journals[0].drain();
+    dataFiles.journals[0].drainToFile();
     return recordedFlushes(host.files, dataFiles.filesOf(0)).length > 0;
   } catch (error) {
     if (!(error instanceof DamageError) && !isSystemError(error)) throw error;

@@ -417,6 +417,12 @@ export function writeAllParts(files: Files, fd: number, parts: Uint8Array[], pos
   }
 }
 
+/** Works like `writeAllParts` for the first `length` bytes of one buffer, and usually creates no view. */
+export function writeFully(files: Files, fd: number, buf: Uint8Array, length: number, position: number): void {
+  const written = files.writeAt(fd, buf, 0, length, position);
+  if (written < length) writeAllParts(files, fd, [buf.subarray(written, length)], position + written);
+}
+
 /** Reads `length` bytes at `position`; returns their number, which is less only at the end of the file. */
 export function readFully(files: Files, fd: number, buf: Uint8Array, length: number, position: number): number {
   let done = 0;

@@ -68,6 +68,7 @@ export interface InfoJournal {
   readonly policy: Policy;
   head(): number;
   written(): number;
+  filed(): number;
   durable(): number;
   fileBytes(): number;
   syncs(): number;

@@ -59,7 +59,7 @@ export class MemoryUse {
       this.dirtyBytes += dirtyBytes;
     }
     this.logBytes = Math.max(pageBytes - this.dataBytes - this.slabFreeBytes, 0);
-    for (const journal of source.journals) this.journalBytes += Math.max(journal.head() - journal.written(), 0);
+    for (const journal of source.journals) this.journalBytes += Math.max(journal.head() - journal.filed(), 0);
     const { backlog, replicas } = source.replication.keptBytes();
     this.notCountedBytes = this.journalBytes + backlog + replicas;
     this.usedBytes = source.usedBytes() + this.notCountedBytes;

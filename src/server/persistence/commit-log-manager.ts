@@ -1,6 +1,6 @@
 /**
- * Creates the commit log (src/storage/journal/commit-log.ts) on demand, once a group commit has found that it could use
- * one. Runs on the acceptor.
+ * Creates the file of the commit log and the flush log (src/storage/journal) on demand, once either could have been
+ * used. Runs on the acceptor.
  */
 
 import { type FileSystem, statusIfExists } from '../../env/file-system.ts';
@@ -136,7 +136,7 @@ export class CommitLogManager {
     this.quietUntilMs = host.clock.uptimeMs() + RETRY_MS;
     log.line(
       'warning',
-      `The commit log (skein.commits) cannot be used, so each shard's AOF is synced separately, which is slower: ${reason}`,
+      `The commit log (skein.commits) cannot be used, so each shard's AOF is written and synced separately, which is slower: ${reason}`,
     );
   }
 }

@@ -111,7 +111,7 @@ export class DataFiles {
     return this.journals.some(({ policy }) => policy === POLICY.always) || new DurabilityRules(this.rules).hasAlways;
   }
 
-  /** Returns the files in a shard's manifest. While the AOF is on, the last one ends with what has been written. */
+  /** Returns the files in a shard's manifest. While the AOF is on, the last one ends with what has been filed. */
   filesOf(shard: number): FileRange[] {
     const { location } = this;
     const listed = shardFiles(location, shard, readShardManifest(location, shard));

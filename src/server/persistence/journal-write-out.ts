@@ -20,6 +20,6 @@ export function writeOutJournals(
   const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, files));
   const endMs = realClock.uptimeMs() + MAX_WAIT_MS;
   // Every journal is tried, even after one has failed.
-  const drain = (): boolean => journals.filter((journal) => journal.enabled && !journal.drain()).length === 0;
+  const drain = (): boolean => journals.filter((journal) => journal.enabled && !journal.drainToFile()).length === 0;
   return control.drainBlocking(drain, () => realClock.uptimeMs() <= endMs);
 }

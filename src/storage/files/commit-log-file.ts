@@ -1,6 +1,6 @@
 /**
- * Creates the commit log file (src/storage/journal/commit-log.ts), and during recovery uses it to restore bytes missing
- * from the shards' files.
+ * Creates the file of the commit log and the flush log (src/storage/journal), and during recovery uses both to restore
+ * bytes missing from the shards' files.
  */
 import { crc32 } from 'node:zlib';
 import {
@@ -18,6 +18,7 @@ import { ENTRY, ENTRY_MAGIC } from '../journal/commit-log.ts';
 import { DamageError } from './damage.ts';
 import { COMMIT_LOG, type DataSet, type DataSetLocation, readShardManifest, shardFiles } from './data-set.ts';
 import { fileRightsIn } from './data-set-rights.ts';
+import { type MissingTail, missingTails } from './flush-log-file.ts';
 import { readFileLine } from './journal-file.ts';
 
 /**
@@ -57,7 +58,8 @@ export function createCommitLog(location: DataSetLocation): number {
   const fd = files.open(path, OPEN.create, fileRightsIn(location.directory));
   try {
     const zeros = Buffer.alloc(FILL_BYTES);
-    for (let at = 0; at < THRESHOLDS.commitLogBytes; at += FILL_BYTES) writeAllParts(files, fd, [zeros], at);
+    const bytes = THRESHOLDS.flushLogBytes + THRESHOLDS.commitLogBytes;
+    for (let at = 0; at < bytes; at += FILL_BYTES) writeAllParts(files, fd, [zeros], at);
     return fd;
   } catch (error) {
     closeQuietly(files, fd);
@@ -67,14 +69,19 @@ export function createCommitLog(location: DataSetLocation): number {
 }
 
 /**
- * If a commit log exists, writes its entries into the shards' files and removes it. Returns the number of bytes that
- * were missing from those files. It is idempotent, so it can be repeated after a crash. Throws system errors, and
- * DamageError before it changes anything.
+ * If a commit log exists, writes its entries and then the flush log into the shards' files, and removes it. Returns the
+ * number of bytes that those files had lost. It is idempotent, so it can be repeated after a crash. Throws system
+ * errors, and DamageError before it changes anything.
  */
 export function applyCommitLog(location: DataSetLocation, dataSet: DataSet): number {
   const { files } = location;
   const { copied, missingBytes } = readCommitLog(location, dataSet);
   for (const increment of copied) complete(files, increment);
+  const tails = readFlushLog(location, dataSet);
+  // The entries are no longer needed, and on a full disk their space is enough for the tails.
+  if (tails.length > 0)
+    withFile(files, commitLogPath(location), OPEN.update, (fd) => files.truncate(fd, THRESHOLDS.flushLogBytes));
+  for (const tail of tails) complete(files, { path: tail.path, copies: [tail] });
   // The removal must be durable, even if an earlier start performed it: recovery may truncate the files next, and a log
   // that reappeared would no longer match the bytes appended there.
   if (files.exists(commitLogPath(location))) files.remove(commitLogPath(location));
@@ -96,6 +103,14 @@ export function readCommitLog(
   sortEntries(readWhole(files, commitLogPath(location)), increments);
   const copied = increments.flat().filter(({ copies }) => copies.length > 0);
   return { copied, missingBytes: copied.reduce((sum, increment) => sum + countMissing(files, increment), 0) };
+}
+
+/** Returns the bytes of the flush log that the shards' files lack, without changing anything. Throws system errors. */
+export function readFlushLog(location: DataSetLocation, { shards }: DataSet): MissingTail[] {
+  const { files } = location;
+  if (!files.exists(commitLogPath(location))) return [];
+  const increments = Array.from({ length: shards }, (_, shard) => incrementsOf(location, shard));
+  return missingTails(files, readWhole(files, commitLogPath(location)), increments);
 }
 
 function incrementsOf(location: DataSetLocation, shard: number): Increment[] {
@@ -159,7 +174,7 @@ function countMissing(files: Files, { path, copies }: Increment): number {
  * Writes all log entries into the file and syncs it. This includes bytes that the file appears to contain, because
  * after a failed fsync they may exist only in the page cache.
  */
-function complete(files: Files, { path, copies }: Increment): void {
+function complete(files: Files, { path, copies }: Omit<Increment, 'salt'>): void {
   withFile(files, path, OPEN.update, (fd) => {
     for (const { offset, bytes } of copies) writeAllParts(files, fd, [bytes], offset);
     files.syncData(fd);

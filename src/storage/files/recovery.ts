@@ -4,7 +4,8 @@
  *
  * The order of the steps ensures that, after a crash at any point, the next recovery computes the same cut
  * (rule "consistent cut"):
- *   0 commit log          restores bytes that the files lost in a power failure (commit-log-file.ts)
+ *   0 commit log          restores bytes that the files lost in a power failure, and appends the records that are
+ *                         only in the flush log (commit-log-file.ts)
  *   1 scan, cut, checks   modifies nothing; if startup is aborted, the files are as after step 0
  *   2 truncate and sync   file by file, each shard's last file first. The removed bytes belong to no kept
  *                         epoch. The previous increment and the shard's directory are synced as well, because an

@@ -4,13 +4,13 @@
  *
  *   set `end` ─► write ─► commit, or rollBack          each step on any thread, while GLOBAL.flush is held
  *
- * Invariant 1: only one thread at a time writes to the file and advances `written`.
+ * Invariant 1: only one thread at a time writes to the file and advances `filed`.
  * Invariant 2: the first `fileBytes` bytes of the file are complete batches, and every write starts right after them.
  */
 import { crc32 } from 'node:zlib';
 import { ChainReader } from '../../../native-free-shm/memory/block-chain.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
-import { errnoOf, type Files, writeAllParts } from '../../env/files.ts';
+import { errnoOf, type Files, writeAllParts, writeFully } from '../../env/files.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
 import {
   type BatchLink,
@@ -50,7 +50,7 @@ export class BatchWriter implements BatchLink {
 
   /** The next batch covers the positions [start, end). */
   get start(): number {
-    return this.words.loadPosition(this.words.written);
+    return this.words.loadPosition(this.words.filed);
   }
 
   get end(): number {
@@ -59,6 +59,18 @@ export class BatchWriter implements BatchLink {
 
   set end(position: number) {
     this.words.f64[this.words.batchEnd] = position;
+  }
+
+  /** The length of the records from the written position up to `end`. */
+  get unwrittenBytes(): number {
+    return ((this.end | 0) - this.words.i32[this.words.writtenLow]) >>> 0;
+  }
+
+  /** Copies those records to buf[at], and returns their length. */
+  copyUnwritten(buf: Buffer, at: number): number {
+    const { end, unwrittenBytes } = this;
+    this.chain.copyOut(end - unwrittenBytes, end, buf, at);
+    return unwrittenBytes;
   }
 
   /**
@@ -97,8 +109,7 @@ export class BatchWriter implements BatchLink {
     const crc = crc32(new Uint8Array(smallMemory, CRC_FIELD_BYTES, bytes - CRC_FIELD_BYTES), i32[salt] >>> 0);
     small.copyWithin(0, CRC_FIELD_BYTES, fieldsEnd + CRC_FIELD_BYTES);
     writeHeaderCrc(small, fieldsEnd, crc);
-    const written = files.writeAt(fd, small, 0, bytes, fileBytes);
-    if (written < bytes) writeAllParts(files, fd, [small.subarray(written, bytes)], fileBytes + written);
+    writeFully(files, fd, small, bytes, fileBytes);
   }
 
   private writeRanges(files: Files, fd: number, offset: number, start: number, fieldsEnd: number): void {
@@ -114,7 +125,7 @@ export class BatchWriter implements BatchLink {
     }
   }
 
-  /** Advances the written position past the batch, which allows the replies that wait for it to be sent. */
+  /** Advances the written and filed positions past the batch, which allows the replies that wait for it to be sent. */
   commit(): void {
     const { words } = this;
     words.f64[words.fileBytes] += words.f64[words.batchBytes];

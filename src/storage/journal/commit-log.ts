@@ -1,13 +1,14 @@
 /**
  * The commit log lets a group commit use a single fsync, however many shards have new records. The newest bytes of the
  * shards' files are copied into the log, and only the log is synced. The shards' files are synced once a second or when
- * the log is full; the log then restarts at offset 0. After a power loss, recovery restores the missing bytes from the
- * log (src/storage/files/commit-log-file.ts).
+ * the log is full; the log then restarts. After a power loss, recovery restores the missing bytes from the log
+ * (src/storage/files/commit-log-file.ts).
  *
  *   entry (little-endian)   magic │ CRC-32 │ shard │ length │ offset in the shard's file, as a double │ copied bytes
  *
  * The checksum covers the rest of the entry. It is seeded with the salt of the shard's file, so an entry cannot match
- * any other file. The log has a fixed size and is overwritten in place, so an fsync has no metadata to write.
+ * any other file. The log has a fixed size and is overwritten in place, so an fsync has no metadata to write. In its
+ * file, it follows the flush log (flush-log.ts).
  *
  * Invariant 1: every valid entry is a correct copy, even one from an earlier pass over the log. A reader therefore
  *              needs neither an order of entries nor an end marker.
@@ -15,7 +16,7 @@
  * Invariant 3: only the thread that holds GLOBAL.round uses the log.
  */
 import { crc32 } from 'node:zlib';
-import { errnoOf, type Files, readFully, writeAllParts } from '../../env/files.ts';
+import { errnoOf, type Files, readFully, writeFully } from '../../env/files.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
 import { GLOBAL, GLOBAL_F64, type JournalMemory, type JournalWords } from './journal-memory.ts';
 
@@ -77,8 +78,7 @@ export class CommitLog {
     try {
       let at = 0;
       for (const shard of shards) at = this.readEntry(words[shard], ends[shard], buf, at);
-      const written = this.files.writeAt(this.fd, buf, 0, bytes, start);
-      if (written < bytes) writeAllParts(this.files, this.fd, [buf.subarray(written, bytes)], start + written);
+      writeFully(this.files, this.fd, buf, bytes, THRESHOLDS.flushLogBytes + start);
     } catch (error) {
       Atomics.store(i32, GLOBAL.commitLogErrno, errnoOf(error));
       return false;
@@ -110,8 +110,8 @@ export class CommitLog {
   }
 
   /**
-   * Restarts the log at offset 0, so that new entries overwrite the old ones. All files that have entries in the log
-   * must have been synced.
+   * Restarts the log, so that new entries overwrite the old ones. All files that have entries in the log must have been
+   * synced.
    */
   rewind(): void {
     this.f64[GLOBAL_F64.commitLogEnd] = 0;

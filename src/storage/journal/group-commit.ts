@@ -1,7 +1,7 @@
 /**
  * A group commit, or *round*, is one pass that syncs the journals that need it and advances their durable positions.
  *
- *   drain the journals ─► capture the written positions ─► fsync ─► store them as durable ─► wake waiting threads
+ *   drain the journals ─► capture the filed positions ─► fsync ─► store them as durable ─► wake waiting threads
  *
  * The journal thread runs rounds. While fsync is fast, a worker whose clients are waiting for a sync also runs rounds
  * itself, because waking another thread would take longer than the fsync. There is one instance per thread;
@@ -179,8 +179,11 @@ export class GroupCommit {
     this.moveAges();
     this.takeRequests();
     for (const words of this.words) this.heads[words.shard] = words.loadHead();
-    if (!this.drainToHeads(all ? Number.POSITIVE_INFINITY : MAX_DRAIN_NAPS)) return false;
-    this.control.captureWritten(this.cut);
+    // The flush log has acknowledged records, so the round waits for their filing however long it takes.
+    for (const words of this.words) this.cut[words.shard] = words.loadPosition(words.written);
+    if (!this.drainTo(this.cut, Number.POSITIVE_INFINITY)) return false;
+    if (!this.drainTo(this.heads, all ? Number.POSITIVE_INFINITY : MAX_DRAIN_NAPS)) return false;
+    this.control.captureFiled(this.cut);
     this.repeatUnmetRequests();
     const dirty = this.dirtyShards(due, all);
     if (dirty.length === 0 && !due && !all) return true;
@@ -251,13 +254,13 @@ export class GroupCommit {
   }
 
   /**
-   * Writes all records before the captured heads to the files, or waits up to `maxNaps` for the threads that are
+   * Writes all records before these positions to the files, or waits up to `maxNaps` for the threads that are
    * publishing or writing. Returns false if a write failed.
    */
-  private drainToHeads(maxNaps: number): boolean {
+  private drainTo(positions: Float64Array, maxNaps: number): boolean {
     let naps = 0;
     for (const { i32, fd, writeError, shard } of this.words) {
-      while (i32[fd] >= 0 && !this.journals[shard].drain(this.heads[shard])) {
+      while (i32[fd] >= 0 && !this.journals[shard].drainToFile(positions[shard])) {
         if (i32[writeError] !== 0) return false;
         if (++naps > maxNaps) return true;
         this.control.nap();

@@ -2,6 +2,7 @@
  * A *joint flush* writes one epoch (epochs.ts): one batch to the file of each *member*, a shard with records of the
  * epoch. All records reach their files this way. The thread that acquires GLOBAL.flush plans the batches. Every thread
  * that needs a flush meanwhile writes some of them, and the thread that finishes last commits and releases the lock.
+ * Small epochs go to the flush log instead (flush-log.ts), and a later flush *files* them all as one epoch.
  *
  * A batch has *links* to the ends of other batches. Recovery drops a batch whose link points to missing data, and all
  * later batches of its shard. The links form a *ring* through the members, so an epoch is kept or dropped as a whole.
@@ -29,6 +30,7 @@ import type { Files } from '../../env/files.ts';
 import { BatchWriter } from './batch-writer.ts';
 import type { DiskWaits } from './disk-waits.ts';
 import { closeEpoch, retireEpoch, STILL_PUBLISHING, whenPublisherLeaves } from './epochs.ts';
+import { FlushLog } from './flush-log.ts';
 import {
   FLUSH_MEMBERS_BYTE,
   GLOBAL,
@@ -44,6 +46,15 @@ import {
 /** `busy`: other threads are still publishing or writing. */
 export type FlushResult = 'written' | 'busy' | 'failed';
 
+/**
+ * Where a caller needs its records: anywhere that survives a kill, or in the shards' files. `retry` is like `files`,
+ * and also repeats a failed write.
+ */
+export type FlushTarget = 'anywhere' | 'files' | 'retry';
+
+/** Stands for the epoch in a flush that files the flush log. */
+const LOGGED_EPOCHS = 2;
+
 const flushes = new WeakMap<JournalMemory, JointFlush>();
 
 /** Takes part in joint flushes on one thread. Writes block the thread. Failures are recorded, not thrown. */
@@ -55,6 +66,7 @@ export class JointFlush {
   private readonly members: Uint8Array;
   /** The policy of each shard as `plan` has read it, because a policy can change at any time. */
   private readonly policies: Uint8Array;
+  private readonly log: FlushLog;
   private readonly previousAnchor = { shard: 0, end: 0 };
 
   /**
@@ -73,21 +85,29 @@ export class JointFlush {
     this.writers = Array.from({ length: shards }, (_, i) => new BatchWriter(memory, new JournalWords(memory, i)));
     this.members = new Uint8Array(control, FLUSH_MEMBERS_BYTE, shards);
     this.policies = new Uint8Array(shards);
+    this.log = new FlushLog(control, this.writers);
   }
 
   /**
-   * Writes the oldest unwritten epoch, or helps the thread that has begun to. A failed write is attempted again only
-   * with `retry`.
+   * Writes the oldest unwritten epoch, or first files the flush log if that is necessary. Helps instead if another
+   * thread has begun a flush.
    */
-  run(files: Files, waits: DiskWaits | null, retry: boolean): FlushResult {
-    const { i32 } = this;
+  run(files: Files, waits: DiskWaits | null, target: FlushTarget): FlushResult {
+    const { i32, log } = this;
     if (this.tryLock()) {
-      const epoch = closeEpoch(i32);
-      if (epoch === STILL_PUBLISHING || (!retry && this.refusesAfterFailure())) {
+      const epoch = target === 'anywhere' || log.isEmpty ? closeEpoch(i32) : LOGGED_EPOCHS;
+      if (epoch === STILL_PUBLISHING || (target !== 'retry' && this.refusesAfterFailure())) {
         releaseWord(i32, GLOBAL.flush);
         return epoch === STILL_PUBLISHING ? 'busy' : 'failed';
       }
-      const sharedCount = this.plan(epoch);
+      if (epoch !== LOGGED_EPOCHS) this.plan(epoch);
+      if (target === 'anywhere' && this.tryLog(files, waits)) {
+        releaseWord(i32, GLOBAL.flush);
+        return 'written';
+      }
+      if (!log.isEmpty) this.planFiling();
+      // Any thread may write the last members. `finish` writes the anchor if it is not among them.
+      const sharedCount = i32[GLOBAL.flushCount] - Number(this.hasWeakerMembers);
       if (sharedCount === 0) return this.finish(files, waits);
       i32[GLOBAL.flushUnfinished] = sharedCount;
       Atomics.store(i32, GLOBAL.flushUnclaimed, sharedCount);
@@ -114,7 +134,7 @@ export class JointFlush {
     if (!this.tryLock()) return false;
     const writer = this.writers[shard];
     writer.end = writer.start;
-    const isWritten = writer.errno === 0 && writer.write(files, null, null, safe) === 0;
+    const isWritten = writer.errno === 0 && this.log.isEmpty && writer.write(files, null, null, safe) === 0;
     if (isWritten) writer.commit();
     releaseWord(this.i32, GLOBAL.flush);
     return isWritten;
@@ -126,11 +146,8 @@ export class JointFlush {
 
   // ---- planning
 
-  /**
-   * Selects the members, and the ends of their batches. Returns the number of members that any thread may write, which
-   * are the last ones. `finish` writes the anchor if it is not among them.
-   */
-  private plan(epoch: number): number {
+  /** Selects the members, and the ends of their batches. */
+  private plan(epoch: number): void {
     const { i32, members, policies } = this;
     const level = this.ringLevel(epoch);
     let ringCount = 0;
@@ -158,7 +175,24 @@ export class JointFlush {
     i32[GLOBAL.flushRingCount] = ringCount;
     i32[GLOBAL.flushLinksAnchor] = followsAnchor ? 0 : 1;
     i32[GLOBAL.flushErrno] = 0;
-    return count > ringCount ? count - 1 : count;
+  }
+
+  /** Works like `plan` for all epochs in the flush log. They have the lowest level, so all members form the ring. */
+  private planFiling(): void {
+    const { i32, members } = this;
+    let count = 0;
+    let followsAnchor = i32[GLOBAL.anchorShard] === NO_ANCHOR;
+    for (const writer of this.writers) {
+      writer.end = writer.words.loadPosition(writer.words.written);
+      if (writer.end === writer.start) continue;
+      members[count++] = writer.shard;
+      if (writer.shard === i32[GLOBAL.anchorShard]) followsAnchor = true;
+    }
+    i32[GLOBAL.flushEpoch] = LOGGED_EPOCHS;
+    i32[GLOBAL.flushLevel] = POLICY.no;
+    i32[GLOBAL.flushCount] = i32[GLOBAL.flushRingCount] = count;
+    i32[GLOBAL.flushLinksAnchor] = followsAnchor ? 0 : 1;
+    i32[GLOBAL.flushErrno] = 0;
   }
 
   /**
@@ -181,6 +215,27 @@ export class JointFlush {
   }
 
   // ---- writing
+
+  /** Writes the planned epoch to the flush log, and commits it. Returns false if it must go to the shards' files. */
+  private tryLog(files: Files, waits: DiskWaits | null): boolean {
+    const { i32, members, writers, log } = this;
+    const count = i32[GLOBAL.flushCount];
+    if (count > 0) {
+      // With `always`, a group commit would need the files at once.
+      if (i32[GLOBAL.flushLevel] !== POLICY.no || this.policies[members[0]] === POLICY.always) return false;
+      let bytes = 0;
+      for (let i = 0; i < count; i++) bytes += writers[members[i]].unwrittenBytes;
+      if (!log.accepts(count, bytes)) return false;
+      const { words } = writers[members[0]];
+      waits?.beginWrite(words);
+      const isLogged = log.append(files, members, count);
+      waits?.endWrite(words);
+      if (!isLogged) return false;
+    }
+    this.retire();
+    for (let i = 0; i < count; i++) writers[members[i]].words.storeLogged(writers[members[i]].end);
+    return true;
+  }
 
   /** Returns the index of a member that this thread must write, or -1 if none is left. */
   private claim(): number {
@@ -213,6 +268,7 @@ export class JointFlush {
       files,
       next === index ? null : writers[members[next]],
       linksAnchor ? previousAnchor : null,
+      i32[GLOBAL.flushEpoch] === LOGGED_EPOCHS ? this.f64[writer.words.loggedSafe] : undefined,
     );
     waits?.endWrite(writer.words);
     if (errno !== 0) i32[GLOBAL.flushErrno] = errno;
@@ -233,25 +289,32 @@ export class JointFlush {
   }
 
   /**
-   * Advances the written positions of all members inside a seqlock, so that JournalControl.captureWritten sees all of
-   * the updates or none.
+   * Advances the positions of all members inside a seqlock, so that JournalControl.captureFiled sees all of the updates
+   * or none.
    */
   private commit(): void {
     const { i32, f64, members, writers } = this;
-    const epoch = i32[GLOBAL.flushEpoch];
     const count = i32[GLOBAL.flushCount];
+    if (i32[GLOBAL.flushEpoch] === LOGGED_EPOCHS) this.log.clear();
+    else this.retire();
     beginChange(i32, GLOBAL.flushVersion);
-    for (let i = 0; i < count; i++) {
-      const writer = writers[members[i]];
-      f64[writer.words.firstRecord + epoch] = NO_RECORDS;
-      i32[writer.words.hasTransaction + epoch] = 0;
-      writer.commit();
-    }
+    for (let i = 0; i < count; i++) writers[members[i]].commit();
     endChange(i32, GLOBAL.flushVersion);
     if (count > 0) {
       i32[GLOBAL.anchorShard] = members[0];
       i32[GLOBAL.anchorLevel] = i32[GLOBAL.flushLevel];
       f64[GLOBAL_F64.anchorEnd] = writers[members[0]].end;
+    }
+  }
+
+  /** Marks the planned epoch as written. */
+  private retire(): void {
+    const { i32, f64, members, writers } = this;
+    const epoch = i32[GLOBAL.flushEpoch];
+    for (let i = 0; i < i32[GLOBAL.flushCount]; i++) {
+      const { words } = writers[members[i]];
+      f64[words.firstRecord + epoch] = NO_RECORDS;
+      i32[words.hasTransaction + epoch] = 0;
     }
     retireEpoch(i32);
   }
@@ -268,9 +331,12 @@ export class JointFlush {
     return false;
   }
 
-  /** Records the error for every shard with unwritten records, because none may be written before the failed ones. */
+  /** Records the error for every shard with unfiled records, because none may be written before the failed ones. */
   private refuse(errno: number): void {
-    for (const writer of this.writers)
-      if (writer.words.isMember(0) || writer.words.isMember(1)) writer.reportFailure(errno);
+    for (const writer of this.writers) {
+      const { words } = writer;
+      const isLogged = writer.start < words.loadPosition(words.written);
+      if (isLogged || words.isMember(0) || words.isMember(1)) writer.reportFailure(errno);
+    }
   }
 }

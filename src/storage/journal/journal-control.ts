@@ -133,7 +133,7 @@ export class JournalControl {
    * write or fsync fails, it closes nothing and returns false.
    */
   closeJournals(journals: readonly Journal[], files: Files): boolean {
-    if (!this.drainBlocking(() => journals.every((journal) => journal.drain()))) return false;
+    if (!this.drainBlocking(() => journals.every((journal) => journal.drainToFile()))) return false;
     let closed = false;
     exclusively(this.i32, () => {
       if (!this.syncFiles(files)) return;
@@ -209,7 +209,7 @@ export class JournalControl {
     begin: (shard: number, position: number) => RotatedFile,
     name: (shard: number) => void,
   ): { heads: number[]; oldFds: number[]; rotated: number } | null {
-    if (!this.drainBlocking(() => journals.every((journal) => journal.drain()))) return null;
+    if (!this.drainBlocking(() => journals.every((journal) => journal.drainToFile()))) return null;
     while (Atomics.compareExchange(this.i32, GLOBAL.round, 0, 1) !== 0) this.nap();
     if (this.state !== 0) {
       releaseWord(this.i32, GLOBAL.round);
@@ -304,7 +304,7 @@ export class JournalControl {
     return Atomics.load(this.i32, GLOBAL.commitLog) < 0;
   }
 
-  /** True if there is no commit log, and a group commit could have used one. */
+  /** True if there is no commit log, and a group commit or a flush could have used its file. */
   get wantsCommitLog(): boolean {
     return Atomics.load(this.i32, GLOBAL.commitLogWanted) !== 0 && !this.hasCommitLog;
   }
@@ -341,14 +341,14 @@ export class JournalControl {
   }
 
   /**
-   * Reads a consistent set of written positions, one that splits no epoch, into `positions`. Retries while a
+   * Reads a consistent set of filed positions, one that splits no epoch, into `positions`. Retries while a
    * joint flush is updating them, which takes microseconds unless that thread has been descheduled.
    */
-  captureWritten(positions: Float64Array): void {
+  captureFiled(positions: Float64Array): void {
     const { i32 } = this;
     for (let tries = 1; ; tries++) {
       const version = Atomics.load(i32, GLOBAL.flushVersion);
-      for (const words of this.words) positions[words.shard] = words.loadPosition(words.written);
+      for (const words of this.words) positions[words.shard] = words.loadPosition(words.filed);
       if (isUnchanged(i32, GLOBAL.flushVersion, version)) return;
       if ((tries & 63) === 0) this.nap();
     }

@@ -1,6 +1,6 @@
 /**
  * The shared memory of all journals: control words, and for each shard a chain of blocks with the record bytes that
- * have not been written to the file yet.
+ * are not in the shard's file yet.
  *
  *   control   global words 4 KiB │ area of shard 0 │ area of shard 1 │ …
  *   area      SHARD_BYTE: cache lines of 64 bytes, each written by one role │ block table
@@ -10,14 +10,14 @@
  * position p is in block table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes, so every thread can
  * locate every byte.
  *
- *                     floor                       written              head      end
- *   blocks  ───────────┬────────────────────────────┬───────────────────┬──────────┬──────────────
- *           reusable   │ in the file, not reused    │ published         │ staged   │ free
+ *                     floor                     filed              written       head      end
+ *   blocks  ───────────┬─────────────────────────┬──────────────────┬─────────────┬──────────┬──────────
+ *           reusable   │ in the file, not reused │ in the flush log │ published   │ staged   │ free
  *
- * Invariant 1: synced ≤ durable ≤ written ≤ head. Records between synced and durable are on stable storage only in the
- *              commit log. All four positions only increase while the journal is open.
- * Invariant 2: all four positions are operation boundaries, so no reader sees an incomplete record or operation.
- * Invariant 3: the blocks of [written, head) are neither reused nor changed.
+ * Invariant 1: synced ≤ durable ≤ filed ≤ written ≤ head. Records between synced and durable are on stable storage only
+ *              in the commit log. All five positions only increase while the journal is open.
+ * Invariant 2: all five positions are operation boundaries, so no reader sees an incomplete record or operation.
+ * Invariant 3: the blocks of [filed, head) are neither reused nor changed.
  * Invariant 4: the words of the appender and of the chain are used only under the shard's latch, except headLow,
  *              firstRecord and hasTransaction.
  * Invariant 5: head − written is less than 2^32, so the low 32 bits of the head (headLow) are enough for readers.
@@ -53,7 +53,7 @@ export const GLOBAL = {
   /** 1 while a closed epoch has not been written. `closedEntered` is that epoch's final `epochEntered`. */
   hasClosedEpoch: 17,
   closedEntered: 18,
-  /** A seqlock counter that is odd while a joint flush updates the written positions. */
+  /** A seqlock counter that is odd while a joint flush updates the written and filed positions. */
   flushVersion: 19,
   /** The shard and the level of the last written anchor (joint-flush.ts), or NO_ANCHOR. Its end is in GLOBAL_F64. */
   anchorShard: 20,
@@ -91,6 +91,9 @@ export const GLOBAL = {
   rulesRequireSync: 52,
   /** The doorbell of the journal thread. */
   bell: 80,
+  /** The length of the flush log's pass, or 0, and its last checksum (flush-log.ts). `flush` protects them. */
+  flushLogEnd: 96,
+  flushLogCrc: 97,
   /** The Float64 index of the first SYNC_STATISTIC word. */
   statistics: 96,
   /**
@@ -104,7 +107,7 @@ export const GLOBAL = {
    * is no longer needed.
    */
   commitLog: 55,
-  /** 1 if a group commit could have used a commit log, which asks the acceptor to create one. */
+  /** 1 if the commit log or the flush log could have been used, which asks the acceptor to create their file. */
   commitLogWanted: 56,
   /** The system's error number of a failed write to the commit log that has not been reported, or 0. */
   commitLogErrno: 57,
@@ -179,6 +182,7 @@ const SHARD_BYTE = {
   floorBlock: 64,
   topBlock: 72,
   // Used by joint flushes.
+  filedLow: 128,
   writtenLow: 132,
   written: 136,
   fileBytes: 144,
@@ -204,6 +208,9 @@ const SHARD_BYTE = {
   // the last batch of that level.
   batchBytes: 384,
   levelEnd: 392,
+  filed: 424,
+  // The `safe` position of the batch that will file the flush log.
+  loggedSafe: 432,
 } as const;
 
 /** The value of `firstRecord` if the epoch has no unwritten record in the shard. */
@@ -324,6 +331,7 @@ export class JournalWords implements ChainWords {
   readonly db: number;
   readonly generation: number;
   readonly hasTransaction: number;
+  readonly filedLow: number;
   readonly writtenLow: number;
   readonly fd: number;
   readonly salt: number;
@@ -347,8 +355,10 @@ export class JournalWords implements ChainWords {
   readonly batchEnd: number;
   readonly batchBytes: number;
   readonly levelEnd: number;
+  readonly loggedSafe: number;
   // BigInt64
   readonly written: number;
+  readonly filed: number;
   readonly durable: number;
   readonly synced: number;
 
@@ -365,6 +375,7 @@ export class JournalWords implements ChainWords {
     this.db = word(SHARD_BYTE.db);
     this.generation = word(SHARD_BYTE.generation);
     this.hasTransaction = word(SHARD_BYTE.hasTransaction);
+    this.filedLow = word(SHARD_BYTE.filedLow);
     this.writtenLow = word(SHARD_BYTE.writtenLow);
     this.fd = word(SHARD_BYTE.fd);
     this.salt = word(SHARD_BYTE.salt);
@@ -385,6 +396,8 @@ export class JournalWords implements ChainWords {
     this.syncMs = long(SHARD_BYTE.syncMs);
     this.firstRecord = long(SHARD_BYTE.firstRecord);
     this.written = long(SHARD_BYTE.written);
+    this.filed = long(SHARD_BYTE.filed);
+    this.loggedSafe = long(SHARD_BYTE.loggedSafe);
     this.batchEnd = long(SHARD_BYTE.batchEnd);
     this.batchBytes = long(SHARD_BYTE.batchBytes);
     this.levelEnd = long(SHARD_BYTE.levelEnd);
@@ -411,7 +424,7 @@ export class JournalWords implements ChainWords {
     return this.f64[this.firstRecord + epoch] !== NO_RECORDS && this.i32[this.fd] >= 0;
   }
 
-  /** Advances the written, durable or synced position. Only one thread at a time may advance each of them. */
+  /** Advances any position but the head. Only one thread at a time may advance each of them. */
   storePosition(index: number, position: number): void {
     this.assertAdvance(index, position);
     Atomics.store(this.i64, index, BigInt(position));
@@ -419,13 +432,14 @@ export class JournalWords implements ChainWords {
 
   /**
    * Asserts Invariant 1. Other threads can only raise the limit, so a race causes no false alarm. The synced position
-   * is also limited by the written position, because `storeDurable` stores it before the durable position.
+   * is also limited by the filed position, because `storeDurable` stores it before the durable position.
    */
   private assertAdvance(index: number, position: number): void {
     const from = this.loadPosition(index);
-    const limit = index === this.written ? this.loadHead() : this.loadPosition(this.written);
+    const limit =
+      index === this.written ? this.loadHead() : this.loadPosition(index === this.filed ? this.written : this.filed);
     if (position >= from && position <= limit) return;
-    const name = index === this.written ? 'written' : index === this.durable ? 'durable' : 'synced';
+    const name = (['written', 'filed', 'durable', 'synced'] as const).find((one) => this[one] === index);
     throw new Error(
       `Journal invariant violated: the ${name} position of shard ${this.shard} is ${position}, not in [${from}, ${limit}]`,
     );
@@ -437,9 +451,17 @@ export class JournalWords implements ChainWords {
     Atomics.store(this.i64, this.durable, BigInt(position));
   }
 
-  storeWritten(position: number): void {
+  /** Advances the written position past records that are only in the flush log. */
+  storeLogged(position: number): void {
     this.storePosition(this.written, position);
     Atomics.store(this.i32, this.writtenLow, position | 0);
+  }
+
+  /** Advances the written and the filed position. */
+  storeWritten(position: number): void {
+    this.storeLogged(position);
+    this.storePosition(this.filed, position);
+    Atomics.store(this.i32, this.filedLow, position | 0);
   }
 
   storeDurable(position: number): void {
@@ -493,8 +515,8 @@ export function releaseWord(i32: Int32Array, word: number): void {
 
 /**
  * Opens the journal of a shard. Call it either before other threads use the journal, or under the shard's latch after
- * all its records have been written. If the journal was open before, the new position must equal its head, because
- * drains, pending replies and the change table still refer to positions.
+ * the records of all shards have been filed. If the journal was open before, the new position must equal its head,
+ * because drains, pending replies and the change table still refer to positions.
  */
 export function openJournal(memory: JournalMemory, shard: number, start: JournalStart): void {
   const words = new JournalWords(memory, shard);
@@ -524,15 +546,15 @@ function setStart(memory: JournalMemory, words: JournalWords, start: JournalStar
   i32[words.salt] = start.salt | 0;
   i32[words.writeError] = 0;
   f64[words.fileBytes] = f64[words.durableBytes] = start.fileBytes;
-  // Stops using the commit log, because the new file may be in another directory.
+  // Stops using both logs, because the new file may be in another directory.
   Atomics.store(i32, GLOBAL.commitLog, 0);
+  i32[GLOBAL.flushLogEnd] = 0;
   i32[words.policy] = start.policy;
   f64.fill(NO_RECORDS, words.firstRecord, words.firstRecord + 2);
   i32.fill(0, words.hasTransaction, words.hasTransaction + 2);
   f64.fill(0, words.levelEnd, words.levelEnd + POLICY_NAMES.length);
   i32[GLOBAL.anchorShard] = NO_ANCHOR;
   words.resetDurable(start.position);
-  Atomics.store(words.i64, words.written, BigInt(start.position));
-  Atomics.store(i32, words.writtenLow, start.position | 0);
-  Atomics.store(i32, words.headLow, start.position | 0);
+  for (const index of [words.written, words.filed]) Atomics.store(words.i64, index, BigInt(start.position));
+  for (const index of [words.filedLow, words.writtenLow, words.headLow]) Atomics.store(i32, index, start.position | 0);
 }

@@ -28,7 +28,7 @@ import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import { ChangeTable } from './change-table.ts';
 import type { DiskWaits } from './disk-waits.ts';
 import { enterEpoch, leaveEpoch, NO_EPOCH, openEpoch } from './epochs.ts';
-import { type FlushResult, JointFlush } from './joint-flush.ts';
+import { type FlushResult, type FlushTarget, JointFlush } from './joint-flush.ts';
 import {
   DATA_SET,
   GLOBAL,
@@ -108,7 +108,7 @@ export class Journal extends RecordLog {
   }
 
   protected override keptFrom(): number {
-    return this.written();
+    return this.filed();
   }
 
   /** False if the shard's policy is `none`, which includes `appendonly no`. */
@@ -151,13 +151,13 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Returns all blocks whose records have been written to the page pool. Unlike `trim`, this includes the current
+   * Returns all blocks whose records have been filed to the page pool. Unlike `trim`, this includes the current
    * block, which may lie between the pages of the pool's other users.
    */
   releaseWritten(): void {
     const { i32, words } = this;
     const head = this.latchedHead();
-    if (this.written() !== head) return this.trim();
+    if (this.filed() !== head) return this.trim();
     i32[words.generation]++;
     this.restartAt(head);
   }
@@ -270,13 +270,13 @@ export class Journal extends RecordLog {
   /** Returns true if `bytes` more would exceed a share of the chain, by default that of a transaction. */
   exceedsChain(bytes: number, share = TRANSACTION_SHARE): boolean {
     const { i32, words } = this;
-    const used = (i32[words.headLow] - i32[words.writtenLow]) >>> 0;
+    const used = (i32[words.headLow] - i32[words.filedLow]) >>> 0;
     return used + bytes + 2 * this.blockBytes > this.capacityBytes * share;
   }
 
   // ---- without the latch -----------------------------------------------------------------------------------------
 
-  /** Returns true if there are published records that are not in the file. */
+  /** Returns true if there are published records that a kill would lose. */
   undrained(): boolean {
     return this.i32[this.words.headLow] !== this.i32[this.words.writtenLow];
   }
@@ -289,10 +289,11 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Writes the records before `position` to the file (page cache), together with all records of their epochs in other
-   * shards. Any thread can do this, usually the worker whose replies wait for the records (rule "written before the
-   * reply"). Returns false if another thread is publishing or writing, or a write failed; call it again after
-   * `whenDrainFree`. `written()` returns how far it got, and JournalControl.state shows whether the disk has failed.
+   * Writes the records before `position` to the file or the flush log (page cache), together with all records of their
+   * epochs in other shards. Any thread can do this, usually the worker whose replies wait for the records (rule
+   * "written before the reply"). Returns false if another thread is publishing or writing, or a write failed; call it
+   * again after `whenDrainFree`. `written()` returns how far it got, and JournalControl.state shows whether the disk
+   * has failed.
    *
    * With Raft, it only wakes the Raft thread, which copies the records into a log entry.
    */
@@ -301,19 +302,26 @@ export class Journal extends RecordLog {
       this.bell.ring();
       return true;
     }
-    return !this.undrained() || this.flushTo(position < 0 ? this.head() : position, false) === 'written';
+    return !this.undrained() || this.flushTo(position < 0 ? this.head() : position, 'anywhere') === 'written';
   }
 
-  /** Works like `drain`, but also tries again after a failed write. The journal thread calls it. */
+  /** Works like `drain`, for a caller that needs the records in the shard's own file. */
+  drainToFile(position = this.head()): boolean {
+    return this.hasDurabilityProvider ? this.drain() : this.flushTo(position, 'files') === 'written';
+  }
+
+  /** Works like `drainToFile`, but also tries again after a failed write. The journal thread calls it. */
   retryDrain(): FlushResult {
-    return this.flushTo(this.head(), true);
+    return this.flushTo(this.head(), 'retry');
   }
 
-  private flushTo(position: number, retry: boolean): FlushResult {
+  private flushTo(position: number, target: FlushTarget): FlushResult {
+    const { words } = this;
+    const reached = target === 'anywhere' ? words.written : words.filed;
     let result: FlushResult = 'written';
-    while (result === 'written' && this.written() < position)
-      result = this.i32[this.words.fd] < 0 ? 'failed' : this.flush.run(this.files, this.waits, retry);
-    return this.written() >= position ? 'written' : result;
+    while (result === 'written' && words.loadPosition(reached) < position)
+      result = this.i32[words.fd] < 0 ? 'failed' : this.flush.run(this.files, this.waits, target);
+    return words.loadPosition(reached) >= position ? 'written' : result;
   }
 
   /**
@@ -339,6 +347,10 @@ export class Journal extends RecordLog {
 
   written(): number {
     return this.words.loadPosition(this.words.written);
+  }
+
+  filed(): number {
+    return this.words.loadPosition(this.words.filed);
   }
 
   durable(): number {

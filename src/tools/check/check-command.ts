@@ -18,7 +18,7 @@ import { COMMIT_LOG, DataSetError, TOP_MANIFEST } from '../../storage/files/data
 import { type CheckedFile, type FileTask, planCheck } from '../../storage/files/file-check.ts';
 import { readRedisManifestLines } from '../../storage/files/redis-files.ts';
 import { isYes, UsageError } from '../cli/option-values.ts';
-import { applyCuts, checkCommitLog, plannedCuts, replayDataSet } from './data-set-replay.ts';
+import { applyCuts, checkCommitLog, hasUnfiledRecords, plannedCuts, replayDataSet } from './data-set-replay.ts';
 import { type Finding, runFileTask } from './file-tasks.ts';
 import { replayMember } from './member-replay.ts';
 import { countedItems, OTHER_STATE } from './other-state.ts';
@@ -184,7 +184,9 @@ function settleCommitLog(directory: string, { fix }: Options): boolean {
       );
     const outcome = fix
       ? `${bytes} missing bytes were restored from it, and it was removed`
-      : 'all of its data is already in the other files';
+      : hasUnfiledRecords(directory)
+        ? 'it has the newest writes, which the next start adds to the other files'
+        : 'all of its data is already in the other files';
     process.stdout.write(`${path}\n  ${outcome}\n`);
     return true;
   } catch (error) {

@@ -2,12 +2,12 @@
 
 import { dirname } from 'node:path';
 import { HalfAppliedError, NO_SUCH_DATABASE } from '../../engine/dispatch/run/record-applier.ts';
-import { readWhole, systemFiles } from '../../env/files.ts';
+import { type Files, readWhole, systemFiles } from '../../env/files.ts';
 import { systemRandom } from '../../env/random.ts';
 import type { Args } from '../../resp/args.ts';
 import { JournalRecords } from '../../server/persistence/loading/journal-records.ts';
 import { manifestFileName, rdbBaseFileName } from '../../storage/files/aof-manifest.ts';
-import { applyCommitLog, readCommitLog } from '../../storage/files/commit-log-file.ts';
+import { applyCommitLog, readCommitLog, readFlushLog } from '../../storage/files/commit-log-file.ts';
 import { BadRecordError } from '../../storage/files/damage.ts';
 import {
   beginCreation,
@@ -20,6 +20,7 @@ import {
   sweepCreation,
   TOP_MANIFEST,
 } from '../../storage/files/data-set.ts';
+import { withTails } from '../../storage/files/flush-log-file.ts';
 import { isRdbFile } from '../../storage/files/rdb/rdb-file-reader.ts';
 import { sizeOf } from '../../storage/files/record-survey.ts';
 import { filesToReplay, recoverShards } from '../../storage/files/recovery.ts';
@@ -37,6 +38,12 @@ export interface ReplaySettings {
   readonly compresses: boolean;
 }
 
+/** Returns a location for reading, whose files include the records that startup would add from the flush log. */
+function asAtStartup(directory: string): DataSetLocation {
+  const location = locationOfDirectory(directory);
+  return { ...location, files: withTails(location.files, readFlushLog(location, readTopManifest(directory))) };
+}
+
 /**
  * Replays the records of the data set in `directory`, as the server does at startup. `shorten` can cut the files of
  * each shard. Throws ReplayRefusedError, and any error that loading can throw at startup.
@@ -48,12 +55,13 @@ export function replayDataSet(
 ): Replayed {
   const location = locationOfDirectory(directory);
   const dataSet = readTopManifest(directory);
-  const shardFiles = filesToReplay(location, dataSet).map((files) => shorten(files));
+  const view = asAtStartup(directory);
+  const shardFiles = filesToReplay(view, dataSet).map((files) => shorten(files));
   return replayByTrial((trial) => {
     const data = new OfflineData(dataSet, databases ?? DEFAULT_DATABASES, compresses);
     for (const [shard, files] of shardFiles.entries()) {
       const records = new JournalRecords(data.executor, data.access, shard);
-      for (const file of files) replayFile(data, shard, records, file, trial);
+      for (const file of files) replayFile(view.files, data, shard, records, file, trial);
     }
     const beyond = databases === null && trial.skipped.find(({ message }) => message.includes(NO_SUCH_DATABASE));
     if (beyond) throw new ReplayRefusedError(`${beyond.message}. Specify the server's setting with --databases`);
@@ -75,12 +83,17 @@ export function checkCommitLog(directory: string, applies: boolean): number {
   return applies ? applyCommitLog(location, dataSet) : readCommitLog(location, dataSet).missingBytes;
 }
 
+/** Returns true if the flush log of the data set in `directory` has records that the AOF files lack. */
+export function hasUnfiledRecords(directory: string): boolean {
+  return readFlushLog(locationOfDirectory(directory), readTopManifest(directory)).length > 0;
+}
+
 /**
  * Returns the files that startup would truncate in the data set in `directory`, each with its new size. Throws the
  * errors of `filesToReplay`.
  */
 export function plannedCuts(directory: string): Map<string, number> {
-  const files = filesToReplay(locationOfDirectory(directory), readTopManifest(directory)).flat();
+  const files = filesToReplay(asAtStartup(directory), readTopManifest(directory)).flat();
   return new Map(files.flatMap(({ path, end }) => (end < sizeOf(systemFiles, path) ? [[path, end]] : [])));
 }
 
@@ -123,7 +136,14 @@ function locationOfDirectory(directory: string): DataSetLocation {
   };
 }
 
-function replayFile(data: OfflineData, shard: number, records: JournalRecords, file: FileRange, trial: Trial): void {
+function replayFile(
+  view: Files,
+  data: OfflineData,
+  shard: number,
+  records: JournalRecords,
+  file: FileRange,
+  trial: Trial,
+): void {
   const { path } = file;
   if (isRdbFile(systemFiles, path)) return void data.loadRdb(path, { first: shard, end: shard + 1 });
   const apply = (db: number, args: Args, offset: number): boolean => {
@@ -136,7 +156,7 @@ function replayFile(data: OfflineData, shard: number, records: JournalRecords, f
       return true;
     }
   };
-  const steps = replaySteps(systemFiles, [file], { apply, progress() {} });
+  const steps = replaySteps(view, [file], { apply, progress() {} });
   while (!steps.next().done);
 }
 

@@ -6,7 +6,7 @@ import { expect, test, vi } from 'vitest';
 import { systemClock } from '../../../../src/env/clock.ts';
 import { ERRNO } from '../../../../src/env/files.ts';
 import { sleep } from '../../../../src/env/pauses.ts';
-import { applyCommitLog, commitLogPath, createCommitLog } from '../../../../src/storage/files/commit-log-file.ts';
+import { applyCommitLog, commitLogPath } from '../../../../src/storage/files/commit-log-file.ts';
 import { readFileLine } from '../../../../src/storage/files/journal-file.ts';
 import { GroupCommit } from '../../../../src/storage/journal/group-commit.ts';
 import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';
@@ -17,17 +17,8 @@ import { incrementPath, JournalWorld, placeIn } from './journal-world.ts';
 const SHARDS = 3;
 const ALL = [0, 1, 2];
 
-function addLog({ place, files, control }: JournalWorld): void {
-  const fd = createCommitLog(place);
-  files.syncData(fd);
-  files.syncDirectory(place.directory);
-  control.useCommitLog(fd);
-}
-
 function withLog(files = new MemoryFiles(), policy: Policy = POLICY.always): JournalWorld {
-  const world = new JournalWorld(files, SHARDS, policy);
-  addLog(world);
-  return world;
+  return new JournalWorld(files, SHARDS, policy).withLogs();
 }
 
 /** Returns the paths that `run` syncs. */
@@ -57,7 +48,7 @@ test('a commit of several shards requests a commit log, and later commits sync o
   expect(world.control.wantsCommitLog).toBe(false);
   expect(commit(world, ALL, 'b')).toHaveLength(SHARDS);
   expect(world.control.wantsCommitLog).toBe(true);
-  addLog(world);
+  world.withLogs();
   expect(commit(world, ALL, 'c')).toEqual([commitLogPath(world.place)]);
   expect(world.journals.every((journal) => journal.durable() === journal.head())).toBe(true);
   const again = afterPowerLoss(world);
@@ -101,9 +92,9 @@ test('without the log, the files are a valid data set that lacks only the newest
 
 test('a commit survives a power loss if the previous commit had already copied its bytes to the log', () => {
   const world = withLog();
-  const { captureWritten } = JournalControl.prototype;
-  vi.spyOn(JournalControl.prototype, 'captureWritten').mockImplementationOnce(function (this: JournalControl, cut) {
-    captureWritten.call(this, cut);
+  const { captureFiled } = JournalControl.prototype;
+  vi.spyOn(JournalControl.prototype, 'captureFiled').mockImplementationOnce(function (this: JournalControl, cut) {
+    captureFiled.call(this, cut);
     world.unit([0], 'late', 'v');
     world.journals[0].drain();
   });
@@ -204,7 +195,8 @@ test('an entry matches the bytes specified in docs/internals/formats.md', () => 
   covered.writeDoubleLE(offset, 8);
   const head = Buffer.from('SKC1....');
   head.writeUInt32LE(crc32(covered, readFileLine(world.files, incrementPath(2))!.salt >>> 0), 4);
-  expect(world.files.content(commitLogPath(world.place)).equals(Buffer.concat([head, covered], 2 ** 20))).toBe(true);
+  const expected = Buffer.concat([Buffer.alloc(2 ** 19), head, covered], 3 * 2 ** 19);
+  expect(world.files.content(commitLogPath(world.place)).equals(expected)).toBe(true);
 });
 
 test('recovery restores zeroed pages from the log, and fails without writing if bytes differ or are missing', () => {

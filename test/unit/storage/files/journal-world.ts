@@ -4,6 +4,7 @@ import { replaceFile } from '../../../../src/env/files.ts';
 import { sleep } from '../../../../src/env/pauses.ts';
 import { systemRandom } from '../../../../src/env/random.ts';
 import { formatManifest, incrementFileName, manifestFileName } from '../../../../src/storage/files/aof-manifest.ts';
+import { createCommitLog } from '../../../../src/storage/files/commit-log-file.ts';
 import {
   createDataSet,
   type DataSet,
@@ -100,6 +101,15 @@ export class JournalWorld {
       journal.argText(value);
     }
     publishTransaction(shards.map((shard) => this.journals[shard]));
+  }
+
+  /** Creates the file of the commit log and the flush log, and puts it into use. */
+  withLogs(): this {
+    const fd = createCommitLog(this.place);
+    this.files.syncData(fd);
+    this.files.syncDirectory(this.place.directory);
+    this.control.useCommitLog(fd);
+    return this;
   }
 
   /** Switches all journals to their next increment files, as at the start of a rewrite. */
