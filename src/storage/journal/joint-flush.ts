@@ -169,12 +169,7 @@ export class JointFlush {
       // A batch depends on the earlier batches of its shard without a link.
       if (shard === i32[GLOBAL.anchorShard]) followsAnchor = true;
     }
-    i32[GLOBAL.flushEpoch] = epoch;
-    i32[GLOBAL.flushLevel] = level;
-    i32[GLOBAL.flushCount] = count;
-    i32[GLOBAL.flushRingCount] = ringCount;
-    i32[GLOBAL.flushLinksAnchor] = followsAnchor ? 0 : 1;
-    i32[GLOBAL.flushErrno] = 0;
+    this.storePlan(epoch, level, count, ringCount, followsAnchor);
   }
 
   /** Works like `plan` for all epochs in the flush log. They have the lowest level, so all members form the ring. */
@@ -188,9 +183,15 @@ export class JointFlush {
       members[count++] = writer.shard;
       if (writer.shard === i32[GLOBAL.anchorShard]) followsAnchor = true;
     }
-    i32[GLOBAL.flushEpoch] = LOGGED_EPOCHS;
-    i32[GLOBAL.flushLevel] = POLICY.no;
-    i32[GLOBAL.flushCount] = i32[GLOBAL.flushRingCount] = count;
+    this.storePlan(LOGGED_EPOCHS, POLICY.no, count, count, followsAnchor);
+  }
+
+  private storePlan(epoch: number, level: number, count: number, ringCount: number, followsAnchor: boolean): void {
+    const { i32 } = this;
+    i32[GLOBAL.flushEpoch] = epoch;
+    i32[GLOBAL.flushLevel] = level;
+    i32[GLOBAL.flushCount] = count;
+    i32[GLOBAL.flushRingCount] = ringCount;
     i32[GLOBAL.flushLinksAnchor] = followsAnchor ? 0 : 1;
     i32[GLOBAL.flushErrno] = 0;
   }

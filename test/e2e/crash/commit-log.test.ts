@@ -1,9 +1,9 @@
 /**
- * Tests the commit log in a real server: one sync per commit, the writes that it restores after a power loss, and when
- * its file is created and removed.
+ * Tests the commit log and the flush log in a real server: one sync per commit, the writes that they restore after a
+ * crash, and when their file is created and removed.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -13,12 +13,14 @@ import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { infoNumber } from '../../support/worker-churn.ts';
-import { describeSkein } from './data-files.ts';
+import { describeSkein, untilFlushLog } from './data-files.ts';
 import { losePower, withNotedSyncs } from './power-loss.ts';
 
 const SHARDS = 4;
 const KEYS = [...'abcdefghijkl'];
 const ALWAYS = { options: { appendonly: 'yes', appendfsync: 'always' }, skeinOptions: { shards: SHARDS } };
+/** Disables the periodic group commit, so the last writes are only in the logs. */
+const NEVER_DUE = { file: 'src/storage/journal/committer.ts', text: 'TICK_MS = 1000;', replacement: 'TICK_MS = 1e6;' };
 
 const servers = new ServerGroup();
 const directories: string[] = [];
@@ -33,6 +35,7 @@ function newDirectory(): string {
 }
 
 const hasLog = (directory: string): boolean => existsSync(join(directory, 'appendonlydir', COMMIT_LOG));
+const skein = (...args: string[]) => spawnSync(SKEIN.program, [...SKEIN.args, ...args], { encoding: 'utf8' }).stdout;
 const setAll = (client: RespClient, value: number) => client.must('MSET', ...KEYS.flatMap((key) => [key, value]));
 
 /**
@@ -52,18 +55,11 @@ async function writeUntilLogged(client: RespClient): Promise<number> {
 describeSkein('the commit log', () => {
   test.each(['a start', 'skein check --fix'])('%s restores the commits that only the log has', async (who) => {
     const directory = newDirectory();
-    // Disables the periodic sync of the shards' AOF files, so the last commits are durable only in the commit log.
-    const neverDue = {
-      file: 'src/storage/journal/committer.ts',
-      text: 'TICK_MS = 1000;',
-      replacement: 'TICK_MS = 1e6;',
-    };
-    const server = await servers.start({ ...ALWAYS, directory, ...withNotedSyncs(directory, [neverDue]) });
+    const server = await servers.start({ ...ALWAYS, directory, ...withNotedSyncs(directory, [NEVER_DUE]) });
     const value = await writeUntilLogged(await server.connect());
     await server.kill();
     expect(losePower(directory, SHARDS, () => 0)).toBeGreaterThan(0);
-    const check = (...args: string[]) =>
-      spawnSync(SKEIN.program, [...SKEIN.args, 'check', ...args, directory], { encoding: 'utf8' }).stdout;
+    const check = (...args: string[]) => skein('check', ...args, directory);
     if (who !== 'a start') {
       expect(check()).toMatch(/skein.commits\n {2}it has \d+ bytes that the other files lack/);
       expect(check('--fix', '--yes')).toMatch(/restored from[\s\S]*All files are valid/);
@@ -92,5 +88,30 @@ describeSkein('the commit log', () => {
     expect(hasLog(second)).toBe(true);
     await server.stop();
     expect(hasLog(second)).toBe(false);
+  });
+});
+
+describeSkein('the flush log', () => {
+  test('has the last writes of a killed server for a start, an export and `skein check --fix`', async () => {
+    const [directory, fixed, exported, without] = Array.from({ length: 4 }, newDirectory);
+    const settings = { ...ALWAYS, options: { appendonly: 'yes' } };
+    const server = await servers.start({ ...settings, directory, ...withNotedSyncs(directory, [NEVER_DUE]) });
+    await untilFlushLog(server);
+    await setAll(await server.connect(), 7);
+    await server.kill();
+    for (const copy of [fixed, without])
+      cpSync(join(directory, 'appendonlydir'), join(copy, 'appendonlydir'), { recursive: true });
+    rmSync(join(without, 'appendonlydir', COMMIT_LOG));
+    expect(skein('check', '--replay', directory)).toMatch(/it has the newest writes[\s\S]*All files are valid/);
+    skein('export', '--dir', directory, '--appendonly', 'yes', '--for', 'redis-8', '--rdb', join(exported, 'dump.rdb'));
+    expect(skein('check', '--fix', '--yes', fixed)).toContain('All files are valid');
+    expect([directory, fixed].map(hasLog)).toEqual([true, false]);
+    const values = [];
+    for (const one of [directory, fixed, exported, without]) {
+      const options = { appendonly: one === exported ? 'no' : 'yes' };
+      const again = await servers.start({ ...settings, options, directory: one, command: SKEIN });
+      values.push(await (await again.connect()).must('MGET', ...KEYS));
+    }
+    expect(values).toEqual(['7', '7', '7', null].map((value) => KEYS.map(() => value)));
   });
 });

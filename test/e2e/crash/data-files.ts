@@ -1,10 +1,23 @@
 /** The append-only files of a server's data set, for tests that damage them. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe } from 'vitest';
+import { COMMIT_LOG } from '../../../src/storage/files/data-set.ts';
+import { PASS_MAGIC } from '../../../src/storage/journal/flush-log.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
+import type { ServerProcess } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 
 /** `describe` for tests that only make sense with Skein's files. */
 export const describeSkein = describe.skipIf(serverUnderTest().kind === 'stock');
@@ -20,6 +33,22 @@ export function increments(directory: string, shard: number): string[] {
   const names = readdirSync(shardDirectory).filter((name) => name.endsWith('.incr.aof'));
   const sequence = (name: string) => Number(/\.(\d+)\.incr\.aof$/.exec(name)?.[1]);
   return names.sort((a, b) => sequence(b) - sequence(a)).map((name) => join(shardDirectory, name));
+}
+
+/**
+ * Writes to several shards until the server uses the flush log, which a short load would not make it create. Leaves no
+ * key behind.
+ */
+export async function untilFlushLog(server: ServerProcess): Promise<void> {
+  const client = await server.connect();
+  const path = join(server.directory, 'appendonlydir', COMMIT_LOG);
+  const keys = [...'abcdefgh'].map((name) => `warm:${name}`);
+  await waitUntil('the flush log', async () => {
+    for (let i = 0; i < 200; i++) await client.must('MSET', ...keys.flatMap((key) => [key, i]));
+    return existsSync(path) && readFileSync(path).indexOf(PASS_MAGIC) === 0;
+  });
+  await client.must('DEL', ...keys);
+  client.close();
 }
 
 export const fileBytes = (path: string): number => statSync(path).size;

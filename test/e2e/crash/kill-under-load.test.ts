@@ -13,6 +13,7 @@ import { dice } from '../checkers/concurrent-clients.ts';
 import { seedsOfBlock, stratifiedChoice } from '../differential/seeded-choice.ts';
 import { ACKNOWLEDGED, checkRecovered } from './crash-check.ts';
 import { type KeyValues, readBack, runLoad } from './crash-load.ts';
+import { untilFlushLog } from './data-files.ts';
 import { recordFaults } from './fault-tally.ts';
 
 const ROUNDS = Number(process.env['CRASH_ROUNDS'] ?? 1);
@@ -44,6 +45,7 @@ describe(`acknowledged writes survive kills under load (seed ${SEED})`, () => {
     let server = await servers.start({ command: serverUnderTest(), options, skeinOptions });
     let contents: KeyValues[] = [];
     for (let round = 0; round < ROUNDS; round++) {
+      if (appendfsync !== 'always' && serverUnderTest().kind !== 'stock' && roll(4) > 0) await untilFlushLog(server);
       const killAfter = 1 + roll(6000);
       const onAnswer = (answers: number) => {
         if (answers === killAfter) server.signal('SIGKILL');

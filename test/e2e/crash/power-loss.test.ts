@@ -17,7 +17,7 @@ import { waitUntil } from '../../support/wait-until.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { ACKNOWLEDGED, acknowledgedBefore, checkRecovered, type Durability, NOTHING } from './crash-check.ts';
 import { BULK, type KeyValues, type Mix, readBack, runLoad } from './crash-load.ts';
-import { describeSkein } from './data-files.ts';
+import { describeSkein, untilFlushLog } from './data-files.ts';
 import { recordChecked } from './fault-tally.ts';
 import { losePower, withNotedSyncs } from './power-loss.ts';
 
@@ -37,6 +37,8 @@ interface Run {
   /** Only kill the process, which keeps the page cache. */
   readonly keepsPower?: boolean;
   readonly plants?: readonly Plant[];
+  /** If true, the flush log is in use before the load begins. */
+  readonly hasFlushLog?: boolean;
   /** The kill comes after at most `maxAnswers` replies, but not before `minMs`. */
   readonly maxAnswers: number;
   readonly minMs?: number;
@@ -67,6 +69,7 @@ async function crashAgainAndAgain(run: Run): Promise<void> {
   let server = await servers.start(start);
   let contents: KeyValues[] = [];
   for (let round = 0; round < run.rounds; round++) {
+    if (run.hasFlushLog) await untilFlushLog(server);
     const killAfter = 1 + roll(run.maxAnswers);
     const notBefore = performance.now() + (run.minMs ?? 0);
     let killedAtMs = 0;
@@ -119,6 +122,18 @@ describeSkein(`power loss (seed ${SEED})`, () => {
       maxAnswers: 1500,
       rewrites: true,
       durable: () => durable,
+    });
+  });
+
+  test.each([true, false])('with the flush log, a prefix survives (only a kill: %s)', async (keepsPower) => {
+    await crashAgainAndAgain({
+      options: { shards: 16, workers: 3, 'connection-routing': 'even', appendfsync: 'everysec' },
+      hasFlushLog: true,
+      keepsPower,
+      rounds: 2 * ROUNDS,
+      maxAnswers: 6000,
+      rewrites: SEED % 2 === 0,
+      durable: () => (keepsPower ? ACKNOWLEDGED : NOTHING),
     });
   });
 

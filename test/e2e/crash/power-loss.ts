@@ -107,7 +107,8 @@ export function losePower(directory: string, shards: number, roll: (limit: numbe
   recordFaults('losses of power');
   loseNames(directory);
   const [commitLog, syncedLog] = [join(directory, 'appendonlydir', COMMIT_LOG), join(directory, REPLACED, COMMIT_LOG)];
-  if (existsSync(commitLog) && existsSync(syncedLog)) renameSync(syncedLog, commitLog);
+  // The kernel may also have written the newest content back by itself.
+  if (existsSync(commitLog) && existsSync(syncedLog) && roll(2) === 0) renameSync(syncedLog, commitLog);
   const paths = Array.from({ length: shards }, (_, shard) => increments(directory, shard)).flat();
   for (const path of paths) {
     const synced = syncedBytes(directory, path);

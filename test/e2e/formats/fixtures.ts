@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import type { Options } from '../../support/server-process.ts';
 
-export type Kind = 'aof' | 'commit-log' | 'rdb' | 'graphs' | 'raft' | 'cluster' | 'archive';
+export type Kind = 'aof' | 'commit-log' | 'flush-log' | 'rdb' | 'graphs' | 'raft' | 'cluster' | 'archive';
 
 export interface Fixture {
   /** The commit whose server has written the files. */
@@ -67,6 +67,7 @@ const WITH_AOF: Options = { ...SMALL, appendonly: 'yes', appendfsync: 'always' }
 export const SETTINGS: Readonly<Record<Kind, Options>> = {
   aof: WITH_AOF,
   'commit-log': WITH_AOF,
+  'flush-log': { ...WITH_AOF, appendfsync: 'everysec' },
   rdb: { ...SMALL, appendonly: 'no' },
   graphs: { ...SMALL, appendonly: 'no' },
   raft: { ...SMALL, raft: 'yes' },

@@ -13,6 +13,7 @@ import type { Command, RespClient } from '../../support/resp-client.ts';
 import type { ServerCommand } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { pauseFor, waitUntil } from '../../support/wait-until.ts';
+import { untilFlushLog } from '../crash/data-files.ts';
 import { FIXTURES, fixturePath, type Kind, REPLIES_FILE, repliesTo, SETTINGS } from './fixtures.ts';
 import { samples } from './samples.ts';
 
@@ -65,6 +66,14 @@ const WRITERS: Record<Kind, (writer: Writer) => Promise<void>> = {
     for (const path of globSync(join(server.directory, '*/*/*.incr.aof'))) cuts.set(path, statSync(path).size);
     await client.must('MSET', 'a', 1, 'b', 2);
     reads.push(['MGET', 'a', 'b']);
+  },
+
+  /** The last write is only in the flush log, unless it is filed in the moment before the kill. */
+  async 'flush-log'(writer) {
+    await writeSamples(writer, 'log:');
+    await untilFlushLog(writer.server);
+    await writer.client.must('MSET', 'a', 1, 'b', 2);
+    writer.reads.push(['MGET', 'a', 'b']);
   },
 
   async rdb(writer) {

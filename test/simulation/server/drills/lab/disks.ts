@@ -243,6 +243,35 @@ export const DISK_DRILLS: Record<string, Drill> = {
     await expectLocks('/data/appendonlydir /elsewhere/other.rdb');
   },
 
+  async 'the flush log'(lab) {
+    lab.useThresholds({ flushesWithoutLog: 1, loggedBytesPerWrite: 2048 });
+    let value = 0;
+    const writeToAllShards = (): Promise<void> => lab.play(`MSET a ${++value} b ${value} c ${value} d ${value}`);
+    const startWithLog = async (): Promise<void> => {
+      let writes = 0;
+      await lab.start({ appendonly: 'yes', shards: '4' });
+      if (value > 0) await lab.play(`MGET a d → [${value} ${value}]`);
+      lab.machine.beforeChange = (syscall) => void (writes += Number(syscall === 'write'));
+      await lab.until('one write for all shards', async () => {
+        writes = 0;
+        await writeToAllShards();
+        return writes === 1 ? null : `it takes ${writes} writes`;
+      });
+    };
+    await startWithLog();
+    lab.kill();
+    await startWithLog();
+    await lab.play('WAIT 1100');
+    let calls = 0;
+    failCalls(lab, (syscall) => syscall === 'write' && ++calls === 1);
+    await writeToAllShards();
+    await lab.play('LOG → # The commit log…cannot be used…no space left on device');
+    lab.kill();
+    await startWithLog();
+    await lab.play('WAIT 1100');
+    await lab.expectDurable();
+  },
+
   async 'the commit log'(lab) {
     const hasLog = (): boolean => lab.paths(/skein.commits/).length > 0;
     const writeToAllShards = (): Promise<void> => lab.play('MSET a 1 b 1 c 1 d 1');
