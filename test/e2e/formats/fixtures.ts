@@ -45,6 +45,7 @@ export const FIXTURES: Readonly<Record<string, Fixture>> = {
   'aof-2': aof('0ef0a068', 2),
   'aof-3': aof('20a7ddea', 3),
   'commit-log-1': { commit: '486edbe5', kind: 'commit-log', mark: ['appendonlydir/skein.commits', 'SKC1'] },
+  'flush-log-1': { commit: 'e05807d6', kind: 'flush-log', mark: ['appendonlydir/skein.commits', 'SKF1'] },
   'rdb-first': { commit: '1674f9d9', kind: 'rdb', mark: ['dump.rdb', 'REDIS0010'] },
   'rdb-all-types': { commit: '89eca079', kind: 'rdb', mark: ['dump.rdb', 'REDIS00'] },
   'bloom-1': bloom('4daa0520', 1),

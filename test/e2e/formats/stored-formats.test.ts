@@ -47,10 +47,10 @@ test.each(Object.keys(FIXTURES))('%s has all its data, also after a write and a 
   await expectReplies(servers.add(await server.restart()), replies);
 });
 
-test('the last write of commit-log-1 is only in the commit log', async () => {
-  const directory = unpack('commit-log-1');
+test.each(['commit-log-1', 'flush-log-1'])('the last write of %s is only in skein.commits', async (name) => {
+  const directory = unpack(name);
   rmSync(join(directory, 'appendonlydir/skein.commits'));
-  const client = await (await open('commit-log-1', directory)).connect();
+  const client = await (await open(name, directory)).connect();
   expect(await client.must('MGET', 'a', 'b')).toEqual([null, null]);
 });
 

@@ -70,8 +70,8 @@ const WRITERS: Record<Kind, (writer: Writer) => Promise<void>> = {
 
   /** The last write is only in the flush log, unless it is filed in the moment before the kill. */
   async 'flush-log'(writer) {
-    await writeSamples(writer, 'log:');
     await untilFlushLog(writer.server);
+    await writeAroundRewrite(writer);
     await writer.client.must('MSET', 'a', 1, 'b', 2);
     writer.reads.push(['MGET', 'a', 'b']);
   },
