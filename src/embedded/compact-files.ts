@@ -10,6 +10,7 @@ import { SAVE } from '../engine/stats/save-state.ts';
 import { pause } from '../env/pauses.ts';
 import { isSystemError } from '../env/thrown.ts';
 import type { Acceptor } from '../server/main/acceptor.ts';
+import { writeOutJournals } from '../server/persistence/journal-write-out.ts';
 import { DamageError } from '../storage/files/damage.ts';
 import { recordedFlushes } from '../storage/files/recorded-flushes.ts';
 import { LOADING_BITS } from '../storage/shard/shared-memory.ts';
@@ -59,8 +60,8 @@ async function compact(host: EmbeddedHost, acceptor: Acceptor, effects: ClockEff
 
 /** Reads the files of one shard, because a flush is recorded in all. */
 function mayHaveFlush(host: EmbeddedHost, { dataFiles, log }: Acceptor): boolean {
+  if (!writeOutJournals(host, dataFiles.deps.memory)) return true;
   try {
-    dataFiles.journals[0].drainToFile();
     return recordedFlushes(host.files, dataFiles.filesOf(0)).length > 0;
   } catch (error) {
     if (!(error instanceof DamageError) && !isSystemError(error)) throw error;

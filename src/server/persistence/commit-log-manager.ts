@@ -11,6 +11,7 @@ import { DamageError } from '../../storage/files/damage.ts';
 import { type DataSetLocation, readShardManifest, shardFiles } from '../../storage/files/data-set.ts';
 import { JournalWords } from '../../storage/journal/journal-memory.ts';
 import type { DataFiles, DataFilesDeps } from './data-files.ts';
+import { describeDataLoss } from './directory-watch.ts';
 
 /** How long to wait after a failure before the next attempt or warning. */
 const RETRY_MS = 60_000;
@@ -46,6 +47,7 @@ export class CommitLogManager {
   tick(): void {
     const { control, state } = this.dataFiles;
     if (this.file?.state === 'syncing') return;
+    if (this.file?.state === 'in use' && control.hasCommitLog && state === 'idle') this.abandonIfLost(this.file);
     if (this.file?.state === 'in use' && !control.hasCommitLog) {
       this.remove();
       this.close();
@@ -71,6 +73,14 @@ export class CommitLogManager {
     const { control } = this.dataFiles;
     if (file === null || (file.state === 'in use' && !control.hasCommitLog && !control.isCommitLogObsolete)) return;
     removeQuietly(this.deps.host.files, commitLogPath(file.location));
+  }
+
+  /** Stops using a file that recovery would not find. The writes to it would still succeed. */
+  private abandonIfLost({ fd, location }: LogFile): void {
+    const path = commitLogPath(location);
+    if (describeDataLoss(path, () => !isFileAt(this.deps.host.files, fd, path)) === null) return;
+    this.dataFiles.control.abandonCommitLog();
+    this.warn('its file was removed or replaced, or cannot be accessed');
   }
 
   private create(location: DataSetLocation): void {

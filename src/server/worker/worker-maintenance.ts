@@ -129,7 +129,7 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
 function releaseIfEmpty(arena: Arena, journal: Journal): void {
   if (arena.liveBlocks() > 0) return;
   arena.returnFreePages();
-  journal.releaseWritten();
+  journal.releaseFiled();
 }
 
 /**

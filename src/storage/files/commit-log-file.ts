@@ -5,7 +5,9 @@
 import { crc32 } from 'node:zlib';
 import {
   closeQuietly,
+  errnoOf,
   type Files,
+  isNoSpace,
   OPEN,
   readFully,
   readWhole,
@@ -16,7 +18,14 @@ import {
 import { THRESHOLDS } from '../../thresholds.ts';
 import { ENTRY, ENTRY_MAGIC } from '../journal/commit-log.ts';
 import { DamageError } from './damage.ts';
-import { COMMIT_LOG, type DataSet, type DataSetLocation, readShardManifest, shardFiles } from './data-set.ts';
+import {
+  COMMIT_LOG,
+  type DataSet,
+  DataSetError,
+  type DataSetLocation,
+  readShardManifest,
+  shardFiles,
+} from './data-set.ts';
 import { fileRightsIn } from './data-set-rights.ts';
 import { type MissingTail, missingTails } from './flush-log-file.ts';
 import { readFileLine } from './journal-file.ts';
@@ -71,22 +80,34 @@ export function createCommitLog(location: DataSetLocation): number {
 /**
  * If a commit log exists, writes its entries and then the flush log into the shards' files, and removes it. Returns the
  * number of bytes that those files had lost. It is idempotent, so it can be repeated after a crash. Throws system
- * errors, and DamageError before it changes anything.
+ * errors, DataSetError if the disk is full, and DamageError before it changes anything.
  */
 export function applyCommitLog(location: DataSetLocation, dataSet: DataSet): number {
   const { files } = location;
   const { copied, missingBytes } = readCommitLog(location, dataSet);
   for (const increment of copied) complete(files, increment);
   const tails = readFlushLog(location, dataSet);
-  // The entries are no longer needed, and on a full disk their space is enough for the tails.
-  if (tails.length > 0)
-    withFile(files, commitLogPath(location), OPEN.update, (fd) => files.truncate(fd, THRESHOLDS.flushLogBytes));
-  for (const tail of tails) complete(files, { path: tail.path, copies: [tail] });
+  if (tails.length > 0) appendTails(location, tails);
   // The removal must be durable, even if an earlier start performed it: recovery may truncate the files next, and a log
   // that reappeared would no longer match the bytes appended there.
   if (files.exists(commitLogPath(location))) files.remove(commitLogPath(location));
   files.syncDirectory(location.directory);
   return missingBytes;
+}
+
+/** Completes the filing of the flush log. The entries of the commit log must be synced in their files. */
+function appendTails(location: DataSetLocation, tails: readonly MissingTail[]): void {
+  const { files } = location;
+  const path = commitLogPath(location);
+  try {
+    // On a full disk, the space of the entries is usually enough for the tails.
+    withFile(files, path, OPEN.update, (fd) => files.truncate(fd, THRESHOLDS.flushLogBytes));
+    for (const tail of tails) complete(files, { path: tail.path, copies: [tail] });
+  } catch (error) {
+    if (!isNoSpace(errnoOf(error))) throw error;
+    const text = `the last writes are only in ${path}, and the disk has no space to add them to the AOF`;
+    throw new DataSetError(`${text}. Free 1 MB, but do not delete that file`, { cause: error });
+  }
 }
 
 /**
@@ -109,7 +130,7 @@ export function readCommitLog(
 export function readFlushLog(location: DataSetLocation, { shards }: DataSet): MissingTail[] {
   const { files } = location;
   if (!files.exists(commitLogPath(location))) return [];
-  const increments = Array.from({ length: shards }, (_, shard) => incrementsOf(location, shard));
+  const increments = Array.from({ length: shards }, (_, shard) => incrementsOf(location, shard).at(-1));
   return missingTails(files, readWhole(files, commitLogPath(location)), increments);
 }
 

@@ -30,24 +30,24 @@ interface ShardOrigin {
 }
 
 /**
- * Returns what the shards' increments lack of the last pass in `log`. That is nothing if any of them is not at a stage
- * of the pass's filing: then later flushes have followed, or a power loss has taken earlier ones. Throws system errors.
+ * Returns what the last increments of the shards lack of the last pass in `log`. That is nothing if any of them is not
+ * at a stage of the pass's filing: then later flushes or files have followed, or a power loss has taken earlier
+ * flushes. Throws system errors.
  */
 export function missingTails(
   files: Files,
   log: Buffer,
-  increments: readonly (readonly { path: string; salt: number }[])[],
+  increments: readonly ({ path: string; salt: number } | undefined)[],
 ): MissingTail[] {
   const [origin, ...entries] = sectionsOf(log);
   if (origin?.length !== ORIGIN.shards + increments.length * SHARD_ORIGIN.bytes) return [];
   const shards = increments.map((_, shard) => shardOriginOf(origin, shard));
-  const paths = increments.map((own, shard) => own.find(({ salt }) => (salt | 0) === shards[shard].salt)?.path);
-  if (paths.includes(undefined)) return [];
+  if (!increments.every((own, shard) => own !== undefined && (own.salt | 0) === shards[shard].salt)) return [];
   const anchor = { shard: origin.readInt32LE(ORIGIN.anchorShard), end: origin.readDoubleLE(ORIGIN.anchorEnd) };
   // The last entry can be whole although its write has failed. The filing then omits it.
   for (const filed of [entries, entries.slice(0, -1)]) {
     const batches = batchesOf(shards, anchor, filed);
-    const tails = batches.map((batch, shard) => tailOf(files, paths[shard]!, shards[shard].fileBytes, batch));
+    const tails = batches.map((batch, shard) => tailOf(files, increments[shard]!.path, shards[shard].fileBytes, batch));
     if (tails.every((tail) => tail !== null)) return tails.filter(({ bytes }) => bytes.length > 0);
   }
   return [];

@@ -49,8 +49,8 @@ const FAST_SYNC_MS = 1;
 const SLOW_ROUND_MS = 500;
 const LOCK_POLL_MS = 0.05;
 /**
- * A round waits this many naps for the threads that are publishing or writing. It then syncs what has been written,
- * which includes every acknowledged record, so that one stalled thread does not delay that.
+ * Once every acknowledged record is filed, a round waits this many naps for the threads that are publishing or writing.
+ * It then syncs what has been filed, so that a thread that stalls inside an operation does not delay that.
  */
 export const MAX_DRAIN_NAPS = 20;
 

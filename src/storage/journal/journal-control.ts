@@ -304,9 +304,23 @@ export class JournalControl {
     return Atomics.load(this.i32, GLOBAL.commitLog) < 0;
   }
 
-  /** True if there is no commit log, and a group commit or a flush could have used its file. */
+  /**
+   * True if there is no commit log, and a group commit or a flush could have used its file. The pass of an abandoned
+   * flush log must be filed first, because it cannot continue in a new file.
+   */
   get wantsCommitLog(): boolean {
-    return Atomics.load(this.i32, GLOBAL.commitLogWanted) !== 0 && !this.hasCommitLog;
+    const { i32 } = this;
+    const isFiled = !this.hasCommitLog && Atomics.load(i32, GLOBAL.flushLogEnd) === 0;
+    return isFiled && Atomics.load(i32, GLOBAL.commitLogWanted) !== 0;
+  }
+
+  /**
+   * Stops using the file of both logs. The next group commit writes and syncs what is only there. No rotation may be in
+   * progress.
+   */
+  abandonCommitLog(): void {
+    exclusively(this.i32, () => Atomics.store(this.i32, GLOBAL.commitLog, 0));
+    this.requestSync();
   }
 
   /**

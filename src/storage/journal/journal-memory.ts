@@ -252,7 +252,7 @@ export interface JournalMemoryOptions {
    * operation must fit.
    */
   chainBytes?: number;
-  /** Writes to a shard wait while more than this many published bytes have not been written to its file. */
+  /** Writes to a shard wait while more than this many published bytes have not been written. */
   backlogBytes?: number;
   lanes?: number;
   hasDurabilityProvider?: boolean;

@@ -154,7 +154,7 @@ export class Journal extends RecordLog {
    * Returns all blocks whose records have been filed to the page pool. Unlike `trim`, this includes the current
    * block, which may lie between the pages of the pool's other users.
    */
-  releaseWritten(): void {
+  releaseFiled(): void {
     const { i32, words } = this;
     const head = this.latchedHead();
     if (this.filed() !== head) return this.trim();
@@ -234,8 +234,8 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Returns true if writes must wait because too many published bytes have not been written to the file. The result is
-   * exact only under the latch. An operation that is already running may exceed the limit.
+   * Returns true if writes must wait because too many published bytes have not been written. The result is exact only
+   * under the latch. An operation that is already running may exceed the limit.
    */
   backlogFull(): boolean {
     const { i32, words } = this;

@@ -18,7 +18,7 @@ import { COMMIT_LOG, DataSetError, TOP_MANIFEST } from '../../storage/files/data
 import { type CheckedFile, type FileTask, planCheck } from '../../storage/files/file-check.ts';
 import { readRedisManifestLines } from '../../storage/files/redis-files.ts';
 import { isYes, UsageError } from '../cli/option-values.ts';
-import { applyCuts, checkCommitLog, hasUnfiledRecords, plannedCuts, replayDataSet } from './data-set-replay.ts';
+import { applyCuts, checkCommitLog, plannedCuts, replayDataSet, unfiledBytes } from './data-set-replay.ts';
 import { type Finding, runFileTask } from './file-tasks.ts';
 import { replayMember } from './member-replay.ts';
 import { countedItems, OTHER_STATE } from './other-state.ts';
@@ -177,14 +177,15 @@ function settleCommitLog(directory: string, { fix }: Options): boolean {
   const path = join(directory, COMMIT_LOG);
   if (!systemFiles.exists(path)) return true;
   try {
+    const unfiled = unfiledBytes(directory);
     const bytes = checkCommitLog(directory, fix);
     if (bytes > 0 && !fix)
       return reportFailure(
         `${path}\n  it has ${bytes} bytes that the other files lack. Start the server or use --fix to restore them`,
       );
     const outcome = fix
-      ? `${bytes} missing bytes were restored from it, and it was removed`
-      : hasUnfiledRecords(directory)
+      ? `${bytes + unfiled} missing bytes were restored from it, and it was removed`
+      : unfiled > 0
         ? 'it has the newest writes, which the next start adds to the other files'
         : 'all of its data is already in the other files';
     process.stdout.write(`${path}\n  ${outcome}\n`);

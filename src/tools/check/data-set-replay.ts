@@ -83,9 +83,10 @@ export function checkCommitLog(directory: string, applies: boolean): number {
   return applies ? applyCommitLog(location, dataSet) : readCommitLog(location, dataSet).missingBytes;
 }
 
-/** Returns true if the flush log of the data set in `directory` has records that the AOF files lack. */
-export function hasUnfiledRecords(directory: string): boolean {
-  return readFlushLog(locationOfDirectory(directory), readTopManifest(directory)).length > 0;
+/** Returns how many bytes the AOF files of the data set in `directory` lack of its flush log. */
+export function unfiledBytes(directory: string): number {
+  const tails = readFlushLog(locationOfDirectory(directory), readTopManifest(directory));
+  return tails.reduce((sum, { bytes }) => sum + bytes.length, 0);
 }
 
 /**

@@ -104,7 +104,7 @@ describeSkein('the flush log', () => {
     rmSync(join(without, 'appendonlydir', COMMIT_LOG));
     expect(skein('check', '--replay', directory)).toMatch(/it has the newest writes[\s\S]*All files are valid/);
     skein('export', '--dir', directory, '--appendonly', 'yes', '--for', 'redis-8', '--rdb', join(exported, 'dump.rdb'));
-    expect(skein('check', '--fix', '--yes', fixed)).toContain('All files are valid');
+    expect(skein('check', '--fix', '--yes', fixed)).toMatch(/ [1-9]\d* missing bytes[\s\S]*All files are valid/);
     expect([directory, fixed].map(hasLog)).toEqual([true, false]);
     const values = [];
     for (const one of [directory, fixed, exported, without]) {

@@ -218,7 +218,7 @@ class RecordingJournal {
   drain(): void {}
 
   /** There are no blocks to release. */
-  releaseWritten(): void {}
+  releaseFiled(): void {}
 }
 
 const NO_CONTROL: ServerControl = {

@@ -148,7 +148,7 @@ export class HugeWrites {
   prepare(shard: number, bytes: number): void {
     const { ctx, journals, pageDiscarder } = this.deps;
     const { arena } = ctx.spaces[shard];
-    journals[shard]?.releaseWritten();
+    journals[shard]?.releaseFiled();
     // If scattered pages cannot be released to the OS, place the value and its record in one segment. Only then can the
     // next value reuse the record's pages.
     if (journals[shard]?.enabled && !pageDiscarder?.()) arena.pool.openCleanRun(2 * Math.ceil(bytes / PAGE_BYTES) + 2);

@@ -140,7 +140,7 @@ export class StubJournal {
   }
 
   /** There are no blocks to release. */
-  releaseWritten(): void {}
+  releaseFiled(): void {}
 }
 
 /** A client that records its replies in order. */

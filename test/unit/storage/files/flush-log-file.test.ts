@@ -2,11 +2,11 @@
 
 import { crc32 } from 'node:zlib';
 import * as fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { ERRNO } from '../../../../src/env/files.ts';
-import { applyCommitLog, commitLogPath } from '../../../../src/storage/files/commit-log-file.ts';
+import { applyCommitLog, commitLogPath, readFlushLog } from '../../../../src/storage/files/commit-log-file.ts';
 import { readFileLine } from '../../../../src/storage/files/journal-file.ts';
-import { JOURNAL_STATE, POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
+import { GLOBAL, JOURNAL_STATE, POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
 import { THRESHOLDS } from '../../../../src/thresholds.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 import { incrementPath, JournalWorld, placeIn } from './journal-world.ts';
@@ -140,6 +140,42 @@ test('records that a full disk keeps in the log are recovered on that disk, or f
   world.tick();
   expect(world.control.state).toBe(0);
   expect(keysIn(world.files.afterPowerLoss(() => 0))).toEqual(['abc', 'abc', 'abc']);
+});
+
+test('a full disk on which the truncation frees nothing is reported, and the log stays', () => {
+  const world = withLog();
+  flush(world, ALL, 'a');
+  const files = world.files.clone();
+  const stuck = vi.spyOn(files, 'truncate').mockImplementation(() => void (files.capacity = 10));
+  expect(() => keysIn(files)).toThrow(/Free 1 MB, but do not delete/);
+  stuck.mockRestore();
+  files.capacity = Number.POSITIVE_INFINITY;
+  expect(keysIn(files)).toEqual(['a', 'a', 'a']);
+});
+
+test('the beginning of a pass is ignored once there are later files, whose batches would follow a gap', () => {
+  const world = withLog();
+  const before = increments(world.files);
+  flush(world, [0, 1], 'a');
+  const log = world.files.content(LOG);
+  flush(world, [1], 'b');
+  world.rotate();
+  flush(world, [0], 'c');
+  const files = world.files.clone();
+  files.setContent(LOG, log);
+  for (const shard of ALL) files.setContent(incrementPath(shard), Buffer.from(before[shard], 'latin1'));
+  expect(readFlushLog(placeIn(files), world.dataSet)).toEqual([]);
+});
+
+test('an abandoned log is filed before another file is requested', () => {
+  const world = withLog();
+  flush(world, ALL, 'a');
+  world.control.abandonCommitLog();
+  world.files.remove(LOG);
+  new Int32Array(world.memory.control)[GLOBAL.commitLogWanted] = 1;
+  expect(world.control.wantsCommitLog).toBe(false);
+  world.committer.tick();
+  expect([world.control.wantsCommitLog, afterKill(world)]).toEqual([true, ['a', 'a', 'a']]);
 });
 
 test('a pass matches the bytes specified in docs/internals/formats.md', () => {

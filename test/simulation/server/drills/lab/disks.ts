@@ -268,6 +268,11 @@ export const DISK_DRILLS: Record<string, Drill> = {
     await lab.play('LOG → # The commit log…cannot be used…no space left on device');
     lab.kill();
     await startWithLog();
+    lab.disk.remove(lab.paths(/skein.commits/)[0]);
+    await lab.play('LOG → # The commit log…its file was removed…');
+    await writeToAllShards();
+    lab.kill();
+    await startWithLog();
     await lab.play('WAIT 1100');
     await lab.expectDurable();
   },
