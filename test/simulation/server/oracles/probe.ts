@@ -201,9 +201,9 @@ export class Probe {
     this.recordLoaded(life);
     const before = this.values.read(ks, db, key);
     const id = keyId(db, key.toString('latin1'));
-    // Expiry signals the deletion of a hash after its last field is gone, and may be the first operation of a process.
-    const { state } = life.loaded!;
-    if (before.payload.startsWith(EMPTY_HASH) && state.get(id) === before) state.delete(id);
+    // Expiry signals the deletion of a hash after its last field is gone, and may be a master's first operation.
+    for (const state of [life.loaded!.state, life.promoted?.state])
+      if (before.payload.startsWith(EMPTY_HASH) && state?.get(id) === before) state.delete(id);
     const execution = this.begin(null, life, ctx);
     execution.isMove = !isEviction && !(ctx.args.count > 0 && ctx.args.equalsIgnoreCase(0, 'ft.dropindex'));
     Object.assign(this.access(execution, id, before), { after: ABSENT, isWritten: true });
