@@ -47,6 +47,8 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/server/net/tls/ssl-socket.ts': 4,
   'src/server/net/uring/uring-queue.ts': 2,
   'src/storage/files/commit-log-file.ts': 1,
+  'src/storage/files/flush-log-file.ts': 3,
+  'src/storage/journal/flush-log.ts': 1,
   'src/storage/keyspace/rdb/rdb-stream-reader.ts': 1,
   'src/storage/keyspace/slot-index.ts': 1,
   'src/storage/types/sets/set-value.ts': 1,

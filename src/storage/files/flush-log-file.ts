@@ -115,7 +115,7 @@ function tailOf(files: Files, path: string, offset: number, batch: Buffer): Miss
   });
 }
 
-/** Returns a view of `files` for reading, in which the tails are appended. It lets a tool leave a data set unchanged. */
+/** Returns a view of `files` for reading, with the tails appended. It lets a tool leave a data set unchanged. */
 export function withTails(files: Files, tails: readonly MissingTail[]): Files {
   const opened = new Map<number, MissingTail | undefined>();
   return {

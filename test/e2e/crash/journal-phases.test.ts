@@ -60,9 +60,8 @@ const PHASES: readonly Phase[] = [
   phase(
     'half written',
     DRAIN,
-    'const written = files.writeAt(fd, small, 0, bytes, fileBytes);',
-    `const share = globalThis.passages + 1 === N ? bytes >> 1 : bytes;
-     const written = files.writeAt(fd, small, 0, share, fileBytes); ${KILL}`,
+    'writeFully(files, fd, small, bytes, fileBytes);',
+    `writeFully(files, fd, small, globalThis.passages + 1 === N ? bytes >> 1 : bytes, fileBytes); ${KILL}`,
   ),
   phase('written, position not yet published', DRAIN, 'words.storeWritten(this.end);'),
   phase(

@@ -205,7 +205,7 @@ const steps = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom('tick' as const, 'sync' as const, 'rotate' as const) },
 );
 
-test('a kill keeps all, and a power loss a prefix with all durable records, whichever pass has reached the disk', () => {
+test('a kill keeps all, and a power loss a prefix with all durable records, whichever pass is on disk', async () => {
   const shares = fc.array(fc.constantFrom(0, 0, 0.3, 0.9, 1), { minLength: SHARDS, maxLength: SHARDS });
   const property = fc.property(fc.array(steps, { minLength: 5, maxLength: 30 }), shares, fc.nat(), (all, kept, age) => {
     const world = withLog();
@@ -228,5 +228,5 @@ test('a kill keeps all, and a power loss a prefix with all durable records, whic
     files.setContent(LOG, logs[age % logs.length]);
     expect(prefixes.slice(durableCount)).toContainEqual(keysIn(files));
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });
