@@ -204,6 +204,9 @@ class RecordingJournal {
   head(): number {
     return 0;
   }
+  filed(): number {
+    return 0;
+  }
   written(): number {
     return 0;
   }
