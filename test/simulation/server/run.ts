@@ -94,6 +94,8 @@ export class Run {
   readonly configuring = new Set<Server>();
   /** False while the faults are being repaired, and clients repeat no lost request. */
   isUnderLoad = true;
+  /** The number of operations that may have moved a slot. */
+  plannedMoves = 0;
   /** The keys that the next failure of `until` concerns. */
   suspectedKeys: string[] = [];
   private readonly companions: ReadonlyMap<CompanionName, Companion>;

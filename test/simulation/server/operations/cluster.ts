@@ -28,6 +28,7 @@ function drawMove({ run }: Operator, choice: SeededChoice): Move {
     return end;
   });
   const target = choice.one(cluster.copies().filter(([master]) => master !== source))[0];
+  run.plannedMoves++;
   return { cluster, slot, range: ends.join(' '), source, target };
 }
 

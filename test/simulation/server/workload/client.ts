@@ -273,7 +273,8 @@ class Link {
   private countCreation(key: string): void {
     const count = (this.creations.get(key) ?? 0) + 1;
     this.creations.set(key, count);
-    const moves = this.run.plan.topology === 'cluster' ? (this.run.history.events.get('change the shape') ?? 0) : 0;
+    const { plan, history, plannedMoves } = this.run;
+    const moves = plan.topology === 'cluster' ? (history.events.get('change the shape') ?? 0) + plannedMoves : 0;
     if (count > (this.run.probe.writes.get(key) ?? Infinity) + moves && !isServersOwn(keyId(0, key)))
       this.run.history.fail(
         'pub/sub',
