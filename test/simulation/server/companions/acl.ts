@@ -103,7 +103,10 @@ export class AclChanges implements Companion {
     // The requests that follow a failed AUTH in a pipeline run as the default user. The client then reads no reply.
     const loggedIn = new Set([
       ...history.requests.flatMap(({ replies, endpoint }) => (replies === null ? [] : [endpoint])),
-      ...this.calls.flatMap(({ execution, hasUser }) => (hasUser ? [execution.request!.endpoint] : [])),
+      // A request knows only the connection of its last attempt.
+      ...this.calls.flatMap(({ execution: { request }, hasUser }) =>
+        hasUser && request!.attempts === 1 ? [request!.endpoint] : [],
+      ),
     ]);
     for (const call of this.calls.splice(0)) {
       const { attempts, endpoint } = call.execution.request!;
