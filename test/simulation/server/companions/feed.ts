@@ -5,7 +5,7 @@
  */
 import { isLatchFree } from '../../../../native-free-shm/sync/latch.ts';
 import { FROM_SERVER } from '../../../../src/engine/api/origin.ts';
-import { SHARD } from '../../../../src/storage/shard/shared-memory.ts';
+import { LOADING_BITS, SHARD } from '../../../../src/storage/shard/shared-memory.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { ReplyError } from '../../../support/reply-reader.ts';
@@ -121,6 +121,8 @@ export class FeedConsumer implements Companion {
     const { servers, scheduler, history, probe, isUnderLoad } = this.run;
     const life = servers.find((server) => server.isServing && isSource(server.life))?.life;
     if (life === undefined || !life.acceptor!.stream.isOpen) return;
+    // During DEBUG RELOAD, that transaction would get LOADING.
+    if ((life.acceptor!.access.stateBits() & LOADING_BITS) !== 0) return;
     // A blocked thread may be in the middle of an operation. After the load, slow saves can block threads for minutes.
     const isIdle = (): boolean => life.acceptor!.access.headers.every(({ i32 }) => isLatchFree(i32, SHARD.latch));
     if (scheduler.blockedThreads > 0 && (isUnderLoad || !isIdle())) return;
