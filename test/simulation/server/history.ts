@@ -30,6 +30,8 @@ export interface Request {
   /** True if FLUSHALL has removed the request's session of CLIENT ONCE, so that another attempt may run too. */
   mayRepeat?: boolean;
   attempts: number;
+  /** True if the last attempt has followed an ASK redirect. */
+  isAsked?: boolean;
   /** The socket of the last attempt. */
   endpoint: Endpoint | null;
   /** For a transaction, the WATCH requests that each attempt's connection had sent since its last transaction. */

@@ -62,6 +62,8 @@ function precedes(write: Execution, later: Execution): boolean {
 function findExcuse(history: History, early: Observation, { read, id }: Observation, missed: Execution): string | null {
   const window = history.findLoss(id, missed.seq, read.seq) ?? history.findLoss(early.id, early.shown!.seq, read.seq);
   if (window !== undefined) return window.cause;
+  // While a slot moves key by key, its two masters each have their own writes and their own replicas.
+  if (missed.request?.isAsked && missed.life.server !== early.shown!.life.server) return 'a write at an importing node';
   const { life, loadSeq } = read;
   const earlier = life.server.lives.filter(({ startMs }) => startMs <= life.startMs);
   // Other workers may have applied the writes after one that has failed.

@@ -147,6 +147,7 @@ export class Client {
     });
     request.endpoint = link.connection.endpoint;
     request.attempts = number;
+    request.isAsked = asks;
     if (request.unit.commands[0][0] === 'WATCH') link.watches.push(request);
     if (request.unit.commands.at(-1)![0] === 'EXEC') request.watches.push(...link.watches.splice(0));
     run.history.note(
