@@ -70,6 +70,8 @@ const CALL_TIMEOUT_MS = 5000;
 const PATIENT_CALL_MS = 45_000;
 /** After this time, an operator restarts a server that has not recovered from an error of its disk. */
 const RESTART_AFTER_MS = 5000;
+/** After this time, an operator removes rdb-key-save-delay, with which one large value can take a minute to save. */
+const HURRY_AFTER_MS = 20_000;
 
 /** Names an operator's command by its leading words in capitals. Turning the AOF on or off has a name of its own. */
 function operationOf(words: readonly string[]): string {
@@ -303,6 +305,7 @@ export class Run {
       if (waitedMs > LIVENESS_MS)
         this.history.fail(oracle, `waited in vain for ${what}: ${problem}`, this.suspectedKeys);
       if (waitedMs > RESTART_AFTER_MS) this.restartAfterSystemErrors();
+      if (waitedMs > HURRY_AFTER_MS) await this.removeSaveDelays();
       await this.loop.pause(Math.min(10 + waitedMs / 3, 2000));
     }
     this.suspectedKeys = [];
@@ -497,6 +500,11 @@ export class Run {
   private findStoppedServer(): string | null {
     const stopped = this.servers.find((server) => !server.isServing);
     return stopped === undefined ? null : `${stopped.name} does not serve`;
+  }
+
+  private async removeSaveDelays(): Promise<void> {
+    for (const server of this.servers.filter(({ settings }) => (settings['rdb-key-save-delay'] ?? '0') !== '0'))
+      await this.configure(server, { 'rdb-key-save-delay': '0' });
   }
 
   /**
