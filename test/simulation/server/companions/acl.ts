@@ -123,6 +123,7 @@ export class AclChanges implements Companion {
   private async change(rules: Rules, member: Server): Promise<void> {
     const { run } = this;
     const words = rules.exists ? ['SETUSER', USER, ...wordsOf(rules)] : ['DELUSER', USER];
+    run.log.allow('a change of the users', ['other users than configured']);
     const send = async (server: Server): Promise<void> => {
       const change = { rules, sentSeq: run.history.nextSeq(), settledSeq: Infinity, isConfirmed: false };
       this.changesOf(server).push(change);

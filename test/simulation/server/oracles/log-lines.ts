@@ -20,6 +20,7 @@ const KINDS = {
   'a stopped migration': /^# Slot migration \w+ has stopped/,
   'a member that is behind': /^# Error saving DB on disk: this member has not caught up/,
   'an incomplete index': /^# The index .* is incomplete, because there is not enough memory/,
+  'other users than configured': /^# This member takes these users from its group/,
   'a save point': /^\* \d+ changes in \d+ seconds/,
   trouble: /^# /,
 };
@@ -28,8 +29,10 @@ export type LineKind = keyof typeof KINDS;
 
 const ALL_KINDS = Object.keys(KINDS) as LineKind[];
 const stateOf = (kind: LineKind): string => `the log shows ${kind}`;
-/** The entries of `History.states` that count the kinds. The fixed seeds are too few to fill an index reliably. */
-export const LOG_STATES = ALL_KINDS.filter((kind) => kind !== 'an incomplete index').map(stateOf);
+/** The fixed seeds are too few to reach these kinds reliably. */
+const RARE_KINDS: readonly LineKind[] = ['an incomplete index', 'other users than configured'];
+/** The entries of `History.states` that count the kinds. */
+export const LOG_STATES = ALL_KINDS.filter((kind) => !RARE_KINDS.includes(kind)).map(stateOf);
 /** What the servers may log while they connect for the first time, and when one of them restarts. */
 export const AT_START: readonly LineKind[] = ['a start', 'a broken link', 'an election', 'a member that is behind'];
 export const AT_RESTART: readonly LineKind[] = [...AT_START, 'a shutdown', 'a failed node', 'a stopped rewrite'];
