@@ -18,7 +18,7 @@ import { seriesAt } from '../../../../src/features/time-series/series-access.ts'
 import type { Args } from '../../../../src/resp/args.ts';
 import { GENERIC_EVENT, LIFECYCLE_EVENT } from '../../../../src/storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
-import { PROCESS, STATE } from '../../../../src/storage/shard/shared-memory.ts';
+import { LOADING_BITS, PROCESS, STATE } from '../../../../src/storage/shard/shared-memory.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import type { Access, Execution, History, Request } from '../history.ts';
@@ -121,6 +121,8 @@ export class Probe {
   /** Records the data of a replica that has become a master, unless that is known. */
   recordPromotion(life: Life): void {
     if (!life.hasFollowed || life.acceptor!.stream.follows) return;
+    // During DEBUG RELOAD, memory has only a part of the data.
+    if ((life.acceptor!.access.stateBits() & LOADING_BITS) !== 0) return;
     life.hasFollowed = false;
     life.promoted = { state: this.readAll(life), seq: this.history.nextSeq() };
   }
