@@ -32,7 +32,12 @@ export const RAFT_OPERATIONS = {
     topologies: ONLY,
     causes: ['an election'],
     async run(operator, server) {
-      await operator.expect(server, ['CLUSTER FAILOVER', /^OK$/]);
+      const { run } = operator;
+      if ((await operator.expect(server, ['CLUSTER FAILOVER', /^OK$|leadership in time$/])) !== 'OK') {
+        const id = (await run.info(server, 'raft'))['raft_node_id']!;
+        operator.require(run.log.snapshotReceivers.has(id), `${server.name} has timed out without needing a snapshot`);
+        return operator.exempt('a member that must receive a snapshot first');
+      }
       if (!hasOneLeader(server)) return;
       const leader = await untilAllKnowLeader(operator);
       operator.require(leader === server, `${leader.name} leads instead of ${server.name}`);

@@ -53,6 +53,8 @@ interface Cause {
 }
 
 export class LogWatch {
+  /** The IDs of the Raft members that have been too far behind for their leader's log. */
+  readonly snapshotReceivers = new Set<string>();
   private readonly run: Run;
   private readonly causes: Cause[] = [];
   private hasHadEvent = false;
@@ -94,6 +96,8 @@ export class LogWatch {
   /** Checks a line without its process ID and time. */
   check(server: Server, line: string): void {
     const { history } = this.run;
+    const receiver = /sends the snapshot at log entry \d+ to node (\d+)/.exec(line)?.[1];
+    if (receiver !== undefined) this.snapshotReceivers.add(receiver);
     const kind = ALL_KINDS.find((one) => KINDS[one].test(line));
     if (kind === undefined) return;
     // The master disconnects a replica rather than delay writes, and sends the next snapshot from a file.
