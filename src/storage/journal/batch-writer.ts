@@ -50,7 +50,7 @@ export class BatchWriter implements BatchLink {
 
   /** The next batch covers the positions [start, end). */
   get start(): number {
-    return this.words.loadPosition(this.words.filed);
+    return this.words.f64[this.words.filed];
   }
 
   get end(): number {

@@ -158,7 +158,7 @@ export class JointFlush {
       if (!words.isMember(epoch)) continue;
       const { f64, shard } = words;
       // The head must be loaded before `firstRecord`, because a publisher stores them in the opposite order.
-      const head = words.loadHead();
+      const head = words.loadHead(f64[words.written]);
       const openRecord = f64[words.firstRecord + (epoch ^ 1)];
       writer.end = openRecord === NO_RECORDS ? head : Math.min(head, openRecord);
       f64[words.levelEnd + Math.min(policies[shard], level)] = writer.end;

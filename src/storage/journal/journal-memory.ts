@@ -320,6 +320,9 @@ function roundUp(value: number, to: number): number {
   return Math.ceil(value / to) * to;
 }
 
+/** Converts between a double and its bits. Unlike `Number` and `BigInt`, that needs no call into V8's runtime. */
+const BITS = new DataView(new ArrayBuffer(8));
+
 /** A thread's access to the area of one shard: three typed arrays, and the index of each word in its array. */
 export class JournalWords implements ChainWords {
   readonly shard: number;
@@ -356,7 +359,7 @@ export class JournalWords implements ChainWords {
   readonly batchBytes: number;
   readonly levelEnd: number;
   readonly loggedSafe: number;
-  // BigInt64
+  // Float64, which other threads load and store atomically as the bits of a BigInt64
   readonly written: number;
   readonly filed: number;
   readonly durable: number;
@@ -410,7 +413,14 @@ export class JournalWords implements ChainWords {
    * visible.
    */
   loadPosition(index: number): number {
-    return Number(Atomics.load(this.i64, index));
+    BITS.setBigInt64(0, Atomics.load(this.i64, index), true);
+    return BITS.getFloat64(0, true);
+  }
+
+  /** Stores a position without the check of `storePosition`. */
+  resetPosition(index: number, position: number): void {
+    BITS.setFloat64(0, position, true);
+    Atomics.store(this.i64, index, BITS.getBigInt64(0, true));
   }
 
   /** Returns the age of the oldest unsynced record, or 0 if there is none. `nowMs` is monotonic. */
@@ -427,7 +437,7 @@ export class JournalWords implements ChainWords {
   /** Advances any position but the head. Only one thread at a time may advance each of them. */
   storePosition(index: number, position: number): void {
     this.assertAdvance(index, position);
-    Atomics.store(this.i64, index, BigInt(position));
+    this.resetPosition(index, position);
   }
 
   /**
@@ -435,9 +445,9 @@ export class JournalWords implements ChainWords {
    * is also limited by the filed position, because `storeDurable` stores it before the durable position.
    */
   private assertAdvance(index: number, position: number): void {
-    const from = this.loadPosition(index);
+    const from = this.f64[index];
     const limit =
-      index === this.written ? this.loadHead() : this.loadPosition(index === this.filed ? this.written : this.filed);
+      index === this.written ? this.loadHead(from) : this.loadPosition(index === this.filed ? this.written : this.filed);
     if (position >= from && position <= limit) return;
     const name = (['written', 'filed', 'durable', 'synced'] as const).find((one) => this[one] === index);
     throw new Error(
@@ -447,8 +457,8 @@ export class JournalWords implements ChainWords {
 
   /** Works like `storeDurable` for a journal that is opened or skips records, where Invariant 1 does not hold yet. */
   resetDurable(position: number): void {
-    Atomics.store(this.i64, this.synced, BigInt(position));
-    Atomics.store(this.i64, this.durable, BigInt(position));
+    this.resetPosition(this.synced, position);
+    this.resetPosition(this.durable, position);
   }
 
   /** Advances the written position past records that are only in the flush log. */
@@ -555,6 +565,6 @@ function setStart(memory: JournalMemory, words: JournalWords, start: JournalStar
   f64.fill(0, words.levelEnd, words.levelEnd + POLICY_NAMES.length);
   i32[GLOBAL.anchorShard] = NO_ANCHOR;
   words.resetDurable(start.position);
-  for (const index of [words.written, words.filed]) Atomics.store(words.i64, index, BigInt(start.position));
+  for (const index of [words.written, words.filed]) words.resetPosition(index, start.position);
   for (const index of [words.filedLow, words.writtenLow, words.headLow]) Atomics.store(i32, index, start.position | 0);
 }

@@ -319,9 +319,11 @@ export class Journal extends RecordLog {
     const { words } = this;
     const reached = target === 'anywhere' ? words.written : words.filed;
     let result: FlushResult = 'written';
-    while (result === 'written' && words.loadPosition(reached) < position)
+    while (words.loadPosition(reached) < position) {
+      if (result !== 'written') return result;
       result = this.i32[words.fd] < 0 ? 'failed' : this.flush.run(this.files, this.waits, target);
-    return words.loadPosition(reached) >= position ? 'written' : result;
+    }
+    return 'written';
   }
 
   /**
