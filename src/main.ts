@@ -66,8 +66,9 @@ if (typeof process.execve === 'function' && !hasReExecuted && process.permission
   if (opener !== null) reExec(opener.path, opener.args, { ...next, ...opener.env });
   if (keepsDescriptors && Object.keys(wanted).length > 0) reExec(process.execPath, args, next);
 }
-const { enlargeYoungGeneration } = await import('./env/compiler.ts');
+const { collectBuffersWhileYoung, enlargeYoungGeneration } = await import('./env/compiler.ts');
 enlargeYoungGeneration();
+collectBuffersWhileYoung();
 const { findModulesByPath } = await import('./env/source-modules.ts');
 findModulesByPath(import.meta.filename);
 // Reached with a cache only if the process could not re-execute itself. Enable the cache for this thread; the other

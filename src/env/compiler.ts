@@ -26,6 +26,14 @@ export function enlargeYoungGeneration(): void {
 }
 
 /**
+ * Lets minor garbage collections free the buffers of large requests and replies. By default V8 starts a major one for
+ * every few dozen MB of buffers, which was two thirds of the CPU time of 2 MB values over TLS.
+ */
+export function collectBuffersWhileYoung(): void {
+  setFlagsFromString('--external-memory-accounted-in-global-limit');
+}
+
+/**
  * Runs a full "last resort" garbage collection on this thread. Other kinds of collection do not return the freed pages
  * to the OS.
  */
