@@ -7,7 +7,8 @@
  * Invariant: between two output chunks, the parser state consists only of numbers. The input may therefore arrive in
  *            several byte ranges, each containing whole replies.
  */
-import { COLON, DOLLAR, LF, MINUS, PLUS, STAR } from '../../resp/ascii.ts';
+import { COLON, CR, DOLLAR, LETTER_K, LETTER_O, MINUS, PLUS, STAR } from '../../resp/ascii.ts';
+import { TextBuilder } from './text-builder.ts';
 
 /**
  * Longer strings are converted in chunks of this size. It is a multiple of 3, so base64 chunks concatenate without
@@ -19,13 +20,15 @@ const PART_BYTES = 48 * 1024;
  * JSON.stringify.
  */
 const SHORT_BYTES = 64;
+const NO_BYTES = Buffer.alloc(0);
 
 /**
  * Produces one JSON document. The bytes passed to `feed` are not copied, and must stay unchanged until `isConsumed` is
  * true.
  */
 export class JsonReplies {
-  private buf: Buffer = Buffer.alloc(0);
+  private readonly out = new TextBuilder();
+  private buf: Buffer = NO_BYTES;
   private pos = 0;
   private end = 0;
   /** A stack with the number of remaining elements of each open array. */
@@ -68,87 +71,96 @@ export class JsonReplies {
 
   /** Returns the next chunk of JSON. Stops after about `characters` characters, or at the end of the current input. */
   next(characters: number): string {
-    let text = '';
+    const { missing, out } = this;
     if (!this.hasBegun) {
       this.hasBegun = true;
-      text = this.missing.length > 0 ? '[' : this.value();
+      if (missing.length > 0) out.ascii('[');
+      else this.value();
     }
-    while (text.length < characters && !this.isDone) {
-      const { missing } = this;
+    while (out.length < characters && !this.isDone) {
       const last = missing.length - 1;
-      if (this.stringEnd > 0) text += this.stringPart();
+      if (this.stringEnd > 0) this.stringPart();
       else if (missing[last] === 0) {
         missing.pop();
-        text += this.closed(']');
+        out.ascii(']');
+        this.close();
       } else if (this.pos === this.end) break;
       else {
         missing[last]--;
-        if (this.needsComma) text += ',';
-        text += this.value();
+        if (this.needsComma) out.ascii(',');
+        this.value();
       }
     }
-    return text;
+    return out.take();
   }
 
-  private value(): string {
-    const type = this.buf[this.pos++];
-    const isObject = this.missing.length === this.objectDepth;
-    const open = isObject ? '{"result":' : '';
-    if (type === DOLLAR) {
-      const bytes = this.integer();
-      if (bytes < 0) return open + this.closed('null');
-      if (bytes > PART_BYTES) {
-        this.stringEnd = this.pos + bytes;
-        return `${open}"`;
-      }
-      const text = this.string(this.pos, this.pos + bytes);
-      this.pos += bytes + 2;
-      return open + this.closed(text);
-    }
-    if (type === STAR) {
-      const count = this.integer();
-      if (count < 0) return open + this.closed('null');
-      this.missing.push(count);
-      this.needsComma = false;
-      return `${open}[`;
-    }
+  private value(): void {
+    const { buf, out } = this;
+    const type = buf[this.pos++];
+    if (this.missing.length === this.objectDepth) out.ascii(type === MINUS ? '{"error":' : '{"result":');
+    const size = type === DOLLAR || type === STAR ? this.integer() : 0;
     const start = this.pos;
-    this.pos = this.buf.indexOf(LF, start) + 1;
-    if (type === COLON) return open + this.closed(this.buf.toString('latin1', start, this.pos - 2));
-    if (type === MINUS) {
-      const text = JSON.stringify(this.buf.toString('utf8', start, this.pos - 2));
-      return isObject ? this.closed(`{"error":${text}`) : this.closed(text);
-    }
-    if (type !== PLUS) throw new Error(`unknown RESP reply type ${type}`);
-    const isOk = this.pos - start === 4 && this.buf[start] === 79 && this.buf[start + 1] === 75;
-    return open + this.closed(isOk ? '"OK"' : this.string(start, this.pos - 2));
+    if (size < 0) out.ascii('null');
+    else if (type === STAR) {
+      this.missing.push(size);
+      this.needsComma = false;
+      return out.ascii('[');
+    } else if (size > PART_BYTES) {
+      this.stringEnd = start + size;
+      return out.ascii('"');
+    } else if (type === DOLLAR) {
+      this.string(start, start + size);
+      this.pos += size + 2;
+    } else this.line(type);
+    this.close();
   }
 
-  /** Ends a value: returns its final `text`, followed by a closing brace if the value is wrapped in an object. */
-  private closed(text: string): string {
+  /** Converts an integer, an error or a status. */
+  private line(type: number): void {
+    const { buf, out, pos: start } = this;
+    let end = start;
+    while (buf[end] !== CR) end++;
+    this.pos = end + 2;
+    if (type === COLON) out.asciiBytes(buf, start, end);
+    else if (type === MINUS) out.append(JSON.stringify(buf.toString('utf8', start, end)));
+    else if (type !== PLUS) throw new Error(`unknown RESP reply type ${type}`);
+    else if (end - start === 2 && buf[start] === LETTER_O && buf[start + 1] === LETTER_K) out.ascii('"OK"');
+    else this.string(start, end);
+  }
+
+  /** Ends a value, with a closing brace if it is wrapped in an object. */
+  private close(): void {
     this.needsComma = true;
-    return this.missing.length === this.objectDepth ? `${text}}` : text;
+    if (this.missing.length === this.objectDepth) this.out.ascii('}');
   }
 
-  private string(start: number, end: number): string {
+  private string(start: number, end: number): void {
+    const { buf, out } = this;
+    if (this.isBase64 || end - start > SHORT_BYTES || !isPlain(buf, start, end))
+      return out.append(this.quoted(start, end));
+    out.ascii('"');
+    out.asciiBytes(buf, start, end);
+    out.ascii('"');
+  }
+
+  private quoted(start: number, end: number): string {
     const { buf } = this;
-    if (this.isBase64) return `"${buf.toString('base64', start, end)}"`;
-    if (end - start <= SHORT_BYTES && isPlain(buf, start, end)) return `"${buf.toString('latin1', start, end)}"`;
-    return JSON.stringify(buf.toString('utf8', start, end));
+    return this.isBase64 ? `"${buf.toString('base64', start, end)}"` : JSON.stringify(buf.toString('utf8', start, end));
   }
 
-  /** Converts and returns the next chunk of a long string. */
-  private stringPart(): string {
+  /** Converts the next chunk of a long string. */
+  private stringPart(): void {
     const { buf, pos, stringEnd } = this;
     let end = Math.min(pos + PART_BYTES, stringEnd);
     // Do not split a UTF-8 sequence: step back over continuation bytes (10xxxxxx).
     if (!this.isBase64 && end < stringEnd) for (let i = 0; i < 3 && (buf[end] & 0xc0) === 0x80; i++) end--;
-    const text = this.string(pos, end).slice(1, -1);
+    this.out.append(this.quoted(pos, end).slice(1, -1));
     this.pos = end;
-    if (end < stringEnd) return text;
+    if (end < stringEnd) return;
     this.stringEnd = 0;
     this.pos += 2;
-    return text + this.closed('"');
+    this.out.ascii('"');
+    this.close();
   }
 
   private integer(): number {
@@ -157,7 +169,7 @@ export class JsonReplies {
     const isNegative = buf[pos] === MINUS;
     if (isNegative) pos++;
     let value = 0;
-    for (; buf[pos] !== 13; pos++) value = value * 10 + buf[pos] - 48;
+    for (; buf[pos] !== CR; pos++) value = value * 10 + buf[pos] - 48;
     this.pos = pos + 2;
     return isNegative ? -value : value;
   }

@@ -81,6 +81,12 @@ describe('replies as JSON', () => {
     }
   });
 
+  test('a long array of short values is the same in one chunk and in many', () => {
+    const values = Array.from({ length: 20_000 }, (_, i) => [`item ${i}`, i, i % 5000 === 0 ? 'é"' : null]);
+    for (const piece of [100, 2 ** 30])
+      expect(textOf(new JsonReplies(0, 0, false), [resp(values)], piece)).toBe(JSON.stringify({ result: values }));
+  });
+
   test('base64 mode encodes all strings except the status reply OK', () => {
     const text = textOf(new JsonReplies(3, 1, true), [Buffer.from('+OK\r\n+PONG\r\n$2\r\nOK\r\n')], 1000);
     expect(JSON.parse(text)).toEqual([{ result: 'OK' }, { result: 'UE9ORw==' }, { result: 'T0s=' }]);
