@@ -126,7 +126,7 @@ export const CORE_DESCRIPTIONS: Readonly<Record<string, FieldDescriptions>> = {
     latch_held_usec: 'The estimated time for which commands have held its latch exclusively.',
     latch_utilization: 'That time in percent of about the last 1.5 seconds.',
     journal_head: 'The offset of the end of its AOF records. Absent without an AOF, like the next two.',
-    journal_written: 'The offset up to which they are in the file.',
+    journal_written: 'The offset up to which they survive a kill of the process.',
     journal_safe: 'The offset up to which they are on stable storage.',
     owner: 'The worker that owns it.',
     fsync: 'Its fsync policy.',
