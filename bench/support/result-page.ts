@@ -38,6 +38,7 @@ export function conditions(): string {
 
 /** For each benchmark in bench/results/README.md, the sections that are published there after its introduction. */
 const PUBLISHED: Readonly<Record<string, readonly string[]>> = {
+  'first-look': ['Rates', 'The HTTP port'],
   cores: ['Throughput', 'Goals for writes', 'SET -P 128 by the number of cores'],
   applications: ['Summary'],
   speed: ['CPU per command'],
