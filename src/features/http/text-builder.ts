@@ -6,6 +6,7 @@
 /** All builders of the thread share this buffer, so `take` must be called before another builder is used. */
 const bytes = Buffer.allocUnsafeSlow(16 * 1024);
 
+/** Collects the pieces of one text at a time. */
 export class TextBuilder {
   private text = '';
   /** The text continues with bytes[0, used). */

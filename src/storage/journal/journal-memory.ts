@@ -447,7 +447,9 @@ export class JournalWords implements ChainWords {
   private assertAdvance(index: number, position: number): void {
     const from = this.f64[index];
     const limit =
-      index === this.written ? this.loadHead(from) : this.loadPosition(index === this.filed ? this.written : this.filed);
+      index === this.written
+        ? this.loadHead(from)
+        : this.loadPosition(index === this.filed ? this.written : this.filed);
     if (position >= from && position <= limit) return;
     const name = (['written', 'filed', 'durable', 'synced'] as const).find((one) => this[one] === index);
     throw new Error(
