@@ -111,7 +111,7 @@ function wrongEstimate(): string | null {
     scratch.raise(register.index, register.height, 0);
     if (i % (TESTED_ELEMENTS / 10) !== 0) continue;
     histogram.clear();
-    histogram.addDense(scratch.buf, 0);
+    histogram.addDense(new DataView(scratch.buf.buffer), scratch.buf.byteOffset);
     const estimate = histogram.cardinality();
     if (Math.abs(estimate - i) > TOLERANCE * i) return `TESTFAILED ${i} elements are estimated as ${estimate}`;
   }

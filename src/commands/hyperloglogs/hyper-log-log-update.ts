@@ -138,7 +138,7 @@ export function pfcount(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const known = cachedCardinality(ks.vBuf, ks.vStart);
   if (known >= 0) return replyCardinality(known, reply);
   histogram.clear();
-  if (isDense(ks.vBuf, ks.vStart)) histogram.addDense(ks.vBuf, ks.vStart);
+  if (isDense(ks.vBuf, ks.vStart)) histogram.addDense(ks.vView, ks.vStart);
   else if (!addSparse(histogram, ks.vBuf, ks.vStart, ks.vEnd)) return reply.error(DAMAGED);
   const cardinality = histogram.cardinality();
   cacheCardinality(ctx, h, cardinality);

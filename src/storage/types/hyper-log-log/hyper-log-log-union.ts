@@ -35,6 +35,7 @@ export class HyperLogLogUnion {
   private readonly words = new Int32Array(DENSE_WORDS);
   /** The union as a dense value, with an unused header. */
   readonly buf = Buffer.from(this.words.buffer);
+  private readonly view = new DataView(this.words.buffer);
   /** True if a dense value was added. */
   hasDense = false;
   /**
@@ -112,7 +113,7 @@ export class HyperLogLogUnion {
   cardinality(): number {
     if (this.hasDense) {
       this.histogram.clear();
-      this.histogram.addDense(this.buf, 0);
+      this.histogram.addDense(this.view, 0);
     }
     return this.histogram.cardinality();
   }

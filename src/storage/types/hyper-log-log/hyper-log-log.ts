@@ -118,6 +118,10 @@ export function setDenseRegister(bytes: Uint8Array, start: number, index: number
 
 // ---- the estimate
 
+const LAST_PAIR = 0xfff;
+/** How often each pair of heights occurs. All counts are 0 outside of `addDense`. */
+const pairCounts = new Uint16Array(LAST_PAIR + 1);
+
 /** A histogram of register values: `registers[height]` is the number of registers with that value. */
 export class HeightHistogram {
   readonly registers = new Int32Array(HEIGHTS);
@@ -126,15 +130,24 @@ export class HeightHistogram {
     this.registers.fill(0);
   }
 
-  addDense(bytes: Uint8Array, start: number): void {
-    const { registers } = this;
-    let at = start + HEADER_BYTES;
-    for (let i = 0; i < REGISTERS; i += 4, at += 3) {
-      const four = bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16);
-      registers[four & 63]++;
-      registers[(four >> 6) & 63]++;
-      registers[(four >> 12) & 63]++;
-      registers[four >> 18]++;
+  /** Adds the dense value at `start`. It counts pairs of registers first, which halves the increments. */
+  addDense(view: DataView, start: number): void {
+    for (let at = start + HEADER_BYTES, end = start + DENSE_BYTES; at < end; at += 6) {
+      const low = view.getInt32(at, true);
+      const high = view.getInt32(at + 2, true);
+      pairCounts[low & LAST_PAIR]++;
+      pairCounts[(low >> 12) & LAST_PAIR]++;
+      pairCounts[(high >> 8) & LAST_PAIR]++;
+      pairCounts[high >>> 20]++;
+    }
+    // High registers are rare, so this loop ends early.
+    for (let pair = 0, left = REGISTERS / 2; left > 0; pair++) {
+      const count = pairCounts[pair];
+      if (count === 0) continue;
+      this.registers[pair % HEIGHTS] += count;
+      this.registers[pair >> 6] += count;
+      pairCounts[pair] = 0;
+      left -= count;
     }
   }
 

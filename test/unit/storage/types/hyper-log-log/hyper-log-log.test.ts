@@ -122,7 +122,7 @@ describe('registers', () => {
           }
           expect(Buffer.compare(heightsOf(scratch), model)).toBe(0);
           const histogram = new HeightHistogram();
-          if (scratch.isDense) histogram.addDense(scratch.buf, 0);
+          if (scratch.isDense) histogram.addDense(new DataView(scratch.buf.buffer), scratch.buf.byteOffset);
           else addSparse(histogram, scratch.buf, 0, scratch.length);
           expect(histogram.registers).toEqual(histogramOf(model).registers);
         },
