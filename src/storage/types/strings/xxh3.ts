@@ -1,10 +1,11 @@
 /**
  * XXH3 with seed 0: the 64-bit digest of DIGEST and IFDEQ, and the 128-bit hash of XADD IDMPAUTO. Clients and Redis
- * also compute them, so they must match the reference bit for bit. Inputs of up to 240 bytes, and the final mixing, use
- * bigints. Longer inputs use eight 64-bit accumulators, stored as 32-bit halves.
+ * also compute them, so they must match the reference bit for bit. The loops over the input use 64-bit accumulators,
+ * stored as 32-bit halves. Inputs of up to 16 bytes, and the final mixing, use bigints.
  */
 
 const MASK = (1n << 64n) - 1n;
+const TWO_32 = 4294967296;
 const PRIME32_1 = 0x9e3779b1;
 const PRIME32_2 = 0x85ebca77n;
 const PRIME64_1 = 0x9e3779b185ebca87n;
@@ -84,40 +85,11 @@ function hashTiny(view: DataView): bigint {
   return xxh64Avalanche(BigInt((value ^ SECRET.readUInt32LE(0) ^ SECRET.readUInt32LE(4)) >>> 0));
 }
 
-/** Mixes 16 bytes of the input with 16 bytes of the secret. */
-function mix16(view: DataView, at: number, key: number): bigint {
-  return foldedProduct(view.getBigUint64(at, true) ^ secret(key), view.getBigUint64(at + 8, true) ^ secret(key + 8));
-}
-
-/** Hashes 17 to 240 bytes. */
-function hashShort(view: DataView): bigint {
-  const length = view.byteLength;
-  let hash = BigInt(length) * PRIME64_1;
-  if (length <= 128) {
-    // Mix pairs from both ends inwards.
-    for (let i = 0; i * 32 < length; i++) {
-      hash += mix16(view, i * 16, i * 32) + mix16(view, length - (i + 1) * 16, i * 32 + 16);
-    }
-    return avalanche(hash & MASK);
-  }
-  const whole = Math.floor(length / 16);
-  for (let i = 0; i < 8; i++) hash += mix16(view, i * 16, i * 16);
-  hash = avalanche(hash & MASK);
-  for (let i = 8; i < whole; i++) hash += mix16(view, i * 16, (i - 8) * 16 + 3);
-  return avalanche((hash + mix16(view, length - 16, 119)) & MASK);
-}
-
-// ---- more than 240 bytes
+// ---- accumulators
 
 const SECRET_WORDS = new Int32Array(SECRET.length);
 /** Precompute the 32-bit word that starts at each byte offset of the secret. */
 for (let at = 0; at + 4 <= SECRET.length; at++) SECRET_WORDS[at] = SECRET.readInt32LE(at);
-
-const START_LOW = Int32Array.of(
-  ...[0xc2b2ae3d, 0x85ebca87, 0x27d4eb4f, 0x9e3779f9],
-  ...[0xc2b2ae63, 0x85ebca77, 0x165667c5, 0x9e3779b1],
-);
-const START_HIGH = Int32Array.of(0, 0x9e3779b1, 0xc2b2ae3d, 0x165667b1, 0x85ebca77, 0, 0x27d4eb2f, 0);
 
 /** The eight accumulators, as 32-bit halves. */
 const low = new Int32Array(8);
@@ -142,6 +114,58 @@ function highProduct(a: number, b: number): number {
   return (Math.imul(a1, b1) + (crossed >>> 16) + (other >>> 16) + (middle >>> 16)) | 0;
 }
 
+const sumAt = (i: number): bigint => (BigInt(high[i] >>> 0) << 32n) | BigInt(low[i] >>> 0);
+
+// ---- 17 to 240 bytes
+
+/** Adds the folded product of 16 bytes of the input, keyed with 16 bytes of the secret, to accumulator 0. */
+function mix16(view: DataView, at: number, key: number): void {
+  const a0 = view.getInt32(at, true) ^ SECRET_WORDS[key];
+  const a1 = view.getInt32(at + 4, true) ^ SECRET_WORDS[key + 4];
+  const b0 = view.getInt32(at + 8, true) ^ SECRET_WORDS[key + 8];
+  const b1 = view.getInt32(at + 12, true) ^ SECRET_WORDS[key + 12];
+  // The second and third words of the 128-bit product, each with its carry.
+  const second = (highProduct(a0, b0) >>> 0) + (Math.imul(a0, b1) >>> 0) + (Math.imul(a1, b0) >>> 0);
+  const crossed = (highProduct(a0, b1) >>> 0) + (highProduct(a1, b0) >>> 0);
+  const third = crossed + (Math.imul(a1, b1) >>> 0) + Math.floor(second / TWO_32);
+  add(0, Math.imul(a0, b0) ^ third, second ^ (highProduct(a1, b1) + Math.floor(third / TWO_32)));
+}
+
+/** Returns the sum that the calls of `mix16` in `mix` add up to. */
+function sumOf(mix: () => void): bigint {
+  low[0] = high[0] = 0;
+  mix();
+  return sumAt(0);
+}
+
+function hashShort(view: DataView): bigint {
+  const length = view.byteLength;
+  const first = sumOf(() => {
+    if (length > 128) for (let at = 0; at < 128; at += 16) mix16(view, at, at);
+    // Mix pairs from both ends inwards.
+    else
+      for (let at = 0; 2 * at < length; at += 16) {
+        mix16(view, at, 2 * at);
+        mix16(view, length - at - 16, 2 * at + 16);
+      }
+  });
+  const hash = avalanche((BigInt(length) * PRIME64_1 + first) & MASK);
+  if (length <= 128) return hash;
+  const rest = sumOf(() => {
+    for (let at = 128; at + 16 <= length; at += 16) mix16(view, at, at - 128 + 3);
+    mix16(view, length - 16, 119);
+  });
+  return avalanche((hash + rest) & MASK);
+}
+
+// ---- more than 240 bytes
+
+const START_LOW = Int32Array.of(
+  ...[0xc2b2ae3d, 0x85ebca87, 0x27d4eb4f, 0x9e3779f9],
+  ...[0xc2b2ae63, 0x85ebca77, 0x165667c5, 0x9e3779b1],
+);
+const START_HIGH = Int32Array.of(0, 0x9e3779b1, 0xc2b2ae3d, 0x165667b1, 0x85ebca77, 0, 0x27d4eb2f, 0);
+
 function addStripe(view: DataView, at: number, key: number): void {
   for (let i = 0; i < 8; i++, at += 8, key += 8) {
     const valueLow = view.getInt32(at, true);
@@ -162,8 +186,6 @@ function scramble(): void {
     high[i] = (highProduct(mixedLow, PRIME32_1) + Math.imul(mixedHigh, PRIME32_1)) | 0;
   }
 }
-
-const sumAt = (i: number): bigint => (BigInt(high[i] >>> 0) << 32n) | BigInt(low[i] >>> 0);
 
 function accumulate(view: DataView): void {
   const length = view.byteLength;
@@ -231,8 +253,8 @@ function hashShort128(view: DataView): Halves {
   let [lower, upper] = [BigInt(length) * PRIME64_1, 0n];
   const sum16 = (at: number): bigint => view.getBigUint64(at, true) + view.getBigUint64(at + 8, true);
   const mix32 = (first: number, second: number, key: number): void => {
-    lower = ((lower + mix16(view, first, key)) ^ sum16(second)) & MASK;
-    upper = ((upper + mix16(view, second, key + 16)) ^ sum16(first)) & MASK;
+    lower = ((lower + sumOf(() => mix16(view, first, key))) ^ sum16(second)) & MASK;
+    upper = ((upper + sumOf(() => mix16(view, second, key + 16))) ^ sum16(first)) & MASK;
   };
   if (length <= 128) {
     // Mix pairs from the middle outwards.
