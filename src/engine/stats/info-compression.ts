@@ -14,10 +14,11 @@ export function addCompressionFields({ spaces, settings }: InfoSource, fields: I
   const { store, isOn } = compressor;
   const total = (at: number): number => sum(spaces, (space) => space.frameCounts!.words[at]);
   const [stored, original] = [total(COUNT.storedBytes), total(COUNT.originalBytes)];
-  const retired = store.list(STATE.retired);
+  const slots = store.list(STATE.candidate, STATE.active, STATE.retired);
+  const slotsIn = (state: number): number[] => slots.filter((slot) => store.stateOf(slot) === state);
   const isConverting = isOn
     ? spaces.some((space) => space.frameCounts!.words[COUNT.converted] !== targetOf(compressor)) ||
-      retired.some((slot) => total(COUNT.bySlot + slot) > 0)
+      slotsIn(STATE.retired).some((slot) => total(COUNT.bySlot + slot) > 0)
     : stored > 0;
   const listTarget = listTargetOf(spaces[0].values.limits);
   const convertsLists = spaces.some(({ frameCounts, values }) =>
@@ -32,11 +33,8 @@ export function addCompressionFields({ spaces, settings }: InfoSource, fields: I
     'used_memory_uncompressed',
     usedBytes + original - stored + sum(spaces, ({ values }) => values.compressedNodes.savedBytes),
   );
-  fields.add('compression_dictionaries', store.list(STATE.active).length);
-  fields.add(
-    'compression_dictionaries_bytes',
-    SLOT_BYTES * store.list(STATE.candidate, STATE.active, STATE.retired).length,
-  );
+  fields.add('compression_dictionaries', slotsIn(STATE.active).length);
+  fields.add('compression_dictionaries_bytes', SLOT_BYTES * slots.length);
   fields.add('compression_dictionary_scope', compressor.rules().coverage);
   fields.add('compression_converting', +(isConverting || convertsLists));
 }

@@ -468,7 +468,7 @@ function keyspace(source: InfoSource, fields: InfoFields, _commands: unknown, co
   const spaces = countedSpaces(source, counted);
   for (let db = 0; db < source.databases; db++) {
     let keys = 0;
-    for (const space of spaces) keys += space.visibleCount(db);
+    for (const space of spaces) if (space.root(db) !== 0) keys += space.visibleCount(db);
     if (keys <= 0) continue;
     const expires = sum(spaces, (space) => space.visibleExpiries(db));
     const subexpiry = sum(spaces, (space) => space.fieldExpiries.count(db));
