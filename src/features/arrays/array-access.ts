@@ -10,6 +10,9 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Element } from './slices.ts';
 import { arraysOf, MAX_INDEX, type SparseArrays, TYPE_ARRAY } from './sparse-arrays.ts';
 
+/** A bigint, because comparing a bigint with a number is slow. */
+const MAX_SAFE_INDEX = BigInt(Number.MAX_SAFE_INTEGER);
+
 export interface OpenArray {
   readonly arrays: SparseArrays;
   readonly root: Handle;
@@ -55,7 +58,7 @@ function parseUnsigned(text: string): bigint | null {
 
 /** Writes an index or a length. As in Redis, one that exceeds a signed 64-bit integer is a big number. */
 export function replyIndex(reply: ReplyWriter, index: bigint): void {
-  if (index <= Number.MAX_SAFE_INTEGER) reply.integer(Number(index));
+  if (index <= MAX_SAFE_INDEX) reply.integer(Number(index));
   else if (index <= MAX_INT64) reply.bigInteger(index);
   else reply.bigNumber(String(index));
 }

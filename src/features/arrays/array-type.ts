@@ -62,7 +62,8 @@ function arrayWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
           if (slice === 0) return false;
           bits = view.word(slice, SLICE.mask);
         }
-        element.open(slice, 31 - Math.clz32(bits & -bits));
+        element.openSlice(slice);
+        element.open(31 - Math.clz32(bits & -bits));
         out.bigLength(element.index);
         out.length(KIND.string);
         out.string(element.buf, element.start, element.end);

@@ -4,7 +4,6 @@
  *
  * That matcher works on UTF-8. Each byte from 128 on becomes a private-use character, which has no class and no case.
  */
-import { isAscii } from 'node:buffer';
 import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import type { Budget } from '../../engine/api/budget.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
@@ -45,8 +44,10 @@ export function regexPredicate(pattern: Buffer, ignoresCase: boolean, budget: Bu
   const matcher = matcherFor((ignoresCase ? '(?is)' : '(?s)') + translate(pattern.toString('latin1')), budget);
   return ({ buf, start, end }) => {
     budget.spend(WORK_PER_MATCH + end - start);
-    const subject = buf.subarray(start, end);
-    return matcher.test(isAscii(subject) ? subject : toUtf8(subject, budget), budget);
+    // Most elements are short, and a view of one would cost more than matching it.
+    for (let at = start; at < end; at++)
+      if (buf[at] >= 128) return matcher.test(toUtf8(buf.subarray(start, end), budget), budget);
+    return matcher.test(buf, budget, start, end);
   };
 }
 

@@ -104,25 +104,22 @@ export function arinfo(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (array === null) return reply.error('ERR no such key');
   const { arrays, root } = array;
   const [count, slices, cursor] = [arrays.count(root), arrays.sliceCount(root), arrays.cursor(root)];
-  const integers = Object.entries({
-    count,
-    len: arrays.length(root),
-    'next-insert-index': cursor > MAX_INDEX ? 0 : cursor,
-    slices,
-    'directory-size': slices,
-    'super-dir-entries': 0,
-    'slice-size': SLICE_SIZE,
-    ...(isFull && { 'dense-slices': 0, 'sparse-slices': slices }),
-  });
-  const sizes = { 'avg-dense-size': 0, 'avg-dense-fill': 0, 'avg-sparse-size': count / slices };
-  const averages = isFull ? Object.entries(sizes) : [];
-  reply.map(integers.length + averages.length);
-  for (const [name, value] of integers) {
+  const field = (name: string): ReplyWriter => {
     reply.bulkText(name);
-    replyIndex(reply, BigInt(value));
-  }
-  for (const [name, value] of averages) {
-    reply.bulkText(name);
-    reply.double(value);
-  }
+    return reply;
+  };
+  reply.map(isFull ? 12 : 7);
+  field('count').integer(count);
+  replyIndex(field('len'), arrays.length(root));
+  replyIndex(field('next-insert-index'), cursor > MAX_INDEX ? 0n : cursor);
+  field('slices').integer(slices);
+  field('directory-size').integer(slices);
+  field('super-dir-entries').integer(0);
+  field('slice-size').integer(SLICE_SIZE);
+  if (!isFull) return;
+  field('dense-slices').integer(0);
+  field('sparse-slices').integer(slices);
+  field('avg-dense-size').double(0);
+  field('avg-dense-fill').double(0);
+  field('avg-sparse-size').double(count / slices);
 }

@@ -30,24 +30,25 @@ const WORK_PER_TEST = 8;
 
 /** ARSCAN key start end [LIMIT limit] */
 export function arscan(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const range = { from: indexArgument(args, 2), to: indexArgument(args, 3) };
+  const [from, to] = [indexArgument(args, 2), indexArgument(args, 3)];
   if (args.count !== 4 && args.count !== 6) throw arityErrorOf(args);
   if (args.count === 6 && !args.equalsIgnoreCase(4, 'limit')) return reply.error(ERR.SYNTAX);
   const limit = args.count === 6 ? limitArgument(args, 5) : Number.POSITIVE_INFINITY;
-  replyMatches(ctx, { ...range, limit, withValues: true }, () => true, reply);
+  replyMatches(ctx, { from, to, limit, withValues: true }, () => true, reply);
 }
 
 /** ARGREP key start end predicate [predicate …] [AND | OR] [LIMIT limit] [WITHVALUES] [NOCASE], in any order */
 export function argrep(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const { budget } = ctx;
-  const range = { from: boundArgument(args, 2), to: boundArgument(args, 3) };
-  const { patterns, needsAll, ignoresCase, ...options } = parseOptions(args);
+  const [from, to] = [boundArgument(args, 2), boundArgument(args, 3)];
+  const { patterns, needsAll, ignoresCase, limit, withValues } = parseOptions(args);
   const predicates = patterns.map(([create, pattern]) => create(pattern, ignoresCase, budget));
   const isMatch: Predicate = (element) => {
     budget.spend(WORK_PER_TEST * predicates.length);
-    return needsAll ? predicates.every((test) => test(element)) : predicates.some((test) => test(element));
+    for (let i = 0; i < predicates.length; i++) if (predicates[i](element) !== needsAll) return !needsAll;
+    return needsAll;
   };
-  replyMatches(ctx, { ...range, ...options }, isMatch, reply);
+  replyMatches(ctx, { from, to, limit, withValues }, isMatch, reply);
 }
 
 function replyMatches(ctx: CommandContext, listing: Listing, isMatch: Predicate, reply: ReplyWriter): void {

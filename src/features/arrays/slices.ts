@@ -36,6 +36,7 @@ export class Element {
   slice: Handle = 0;
   /** The word index of the element's slot. */
   word = 0;
+  private mask = 0;
   private bit = 0;
   private readonly slices: BlockView;
   private readonly values: BlockView;
@@ -46,16 +47,24 @@ export class Element {
     this.buf = blocks.buf;
   }
 
-  /** Selects the element at position `bit` of a slice. It must exist. */
-  open(slice: Handle, bit: number): this {
-    const { slices, values } = this;
+  /** Selects a slice, whose elements `open` then selects. Returns its mask. */
+  openSlice(slice: Handle): number {
     this.slice = slice;
+    this.mask = this.slices.word(slice, SLICE.mask);
+    return this.mask;
+  }
+
+  /** Selects the element at position `bit` of the slice. It must exist. */
+  open(bit: number): this {
+    const { slices, values } = this;
     this.bit = bit;
-    this.word = slotWord(slices.word(slice, SLICE.mask), bit);
+    this.word = slotWord(this.mask, bit);
     const at = (slices.byte >> 2) + this.word;
     const length = slices.i32[at + 1];
     if (length >= 0) values.open(slices.i32[at] as Handle);
-    this.buf = length >= 0 ? values.buf : slices.buf;
+    const { buf } = length >= 0 ? values : slices;
+    // Storing a reference costs a write barrier, and most elements are in the same buffer as the last one.
+    if (this.buf !== buf) this.buf = buf;
     this.start = length >= 0 ? values.byte : 4 * at;
     this.end = this.start + (length >= 0 ? length : (length >>> 24) - INLINE);
     return this;

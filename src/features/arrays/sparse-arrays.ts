@@ -88,8 +88,8 @@ export class SparseArrays implements ValueKind, TieBreak {
   /** Returns the element at `index`, which is valid until the next call of any method, or null. */
   get(root: Handle, index: bigint): Element | null {
     const slice = this.find(root, this.aim(index));
-    if (slice === 0 || (this.arena.word(slice, SLICE.mask) & (1 << this.bit)) === 0) return null;
-    return this.element.open(slice, this.bit);
+    if (slice === 0 || (this.element.openSlice(slice) & (1 << this.bit)) === 0) return null;
+    return this.element.open(this.bit);
   }
 
   /**
@@ -107,9 +107,9 @@ export class SparseArrays implements ValueKind, TieBreak {
       const slice = tree.entry();
       const wanted = bitsBetween(this.firstIndex(slice), min, max);
       if (wanted === 0) return;
-      for (let bits = wanted & arena.word(slice, SLICE.mask); bits !== 0;) {
+      for (let bits = wanted & element.openSlice(slice); bits !== 0;) {
         const bit = 31 - Math.clz32(isReverse ? bits : bits & -bits);
-        if (!visit(element.open(slice, bit))) return;
+        if (!visit(element.open(bit))) return;
         bits ^= 1 << bit;
       }
     }

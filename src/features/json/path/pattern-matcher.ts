@@ -56,6 +56,9 @@ export class PatternMatcher {
   /** The transitions for characters beyond ASCII, by state * CODE_POINTS + code point. */
   private readonly wideTransitions = new Map<number, number>();
   private reached = 0;
+  /** The text of the running search is subject[textStart, textEnd). */
+  private textStart = 0;
+  private textEnd = 0;
 
   constructor(compiled: RE2JS) {
     const { prog } = compiled.re2();
@@ -66,14 +69,16 @@ export class PatternMatcher {
     this.states = [[this.start]];
   }
 
-  /** Returns true if the pattern matches somewhere in `subject`, which is valid UTF-8. Throws BudgetError. */
-  test(subject: Buffer, budget: Budget): boolean {
-    for (let state = 0, at = 0; ; at += sequenceLength(subject[at])) {
+  /** Returns true if the pattern matches somewhere in subject[start, end), which is valid UTF-8. Throws BudgetError. */
+  test(subject: Buffer, budget: Budget, start = 0, end = subject.length): boolean {
+    this.textStart = start;
+    this.textEnd = end;
+    for (let state = 0, at = start; ; at += sequenceLength(subject[at])) {
       at = this.followKnown(state, subject, at);
       const { reached } = this;
       state = this.transitionOf(reached, subject, at, budget);
       if (state > 0) continue;
-      budget.spend(at);
+      budget.spend(at - start);
       if (state === TRANSITION.unknown) return this.testByNfa([...this.states[reached]], subject, at, budget);
       return state === TRANSITION.match;
     }
@@ -82,13 +87,13 @@ export class PatternMatcher {
   /** Returns the transition of a state for the character at `at`, and caches it. It stays unknown without room. */
   private transitionOf(state: number, subject: Buffer, at: number, budget: Budget): number {
     const { wideTransitions } = this;
-    if (at < subject.length && subject[at] >= END_COLUMN) {
+    if (at < this.textEnd && subject[at] >= END_COLUMN) {
       const key = state * CODE_POINTS + codePointAt(subject, at);
       if (wideTransitions.size < MAX_WIDE_TRANSITIONS && !wideTransitions.has(key))
         wideTransitions.set(key, this.explore(state, subject, at, budget));
       return wideTransitions.get(key) ?? TRANSITION.unknown;
     }
-    const index = state * COLUMNS + (at < subject.length ? subject[at] : END_COLUMN);
+    const index = state * COLUMNS + (at < this.textEnd ? subject[at] : END_COLUMN);
     const next = this.transitions[index] || this.explore(state, subject, at, budget);
     return (this.transitions[index] = next);
   }
@@ -98,7 +103,7 @@ export class PatternMatcher {
     const { transitions } = this;
     let state = from | 0;
     let at = start | 0;
-    for (const { length } = subject; at < length && subject[at] < END_COLUMN; at++) {
+    for (const { textEnd } = this; at < textEnd && subject[at] < END_COLUMN; at++) {
       const next = transitions[state * COLUMNS + subject[at]];
       if (next <= 0) break;
       state = next;
@@ -111,7 +116,7 @@ export class PatternMatcher {
   private explore(state: number, subject: Buffer, at: number, budget: Budget): number {
     const next: number[] = this.isAnchored ? [] : [this.start];
     if (this.step(subject, at, [...this.states[state]], next, budget)) return TRANSITION.match;
-    if (at >= subject.length || next.length === 0) return TRANSITION.failure;
+    if (at >= this.textEnd || next.length === 0) return TRANSITION.failure;
     if (next.length > MAX_STATE_THREADS) return TRANSITION.unknown;
     const threads = [...new Set(next)].sort((a, b) => a - b);
     // The assertions of the next step depend on this character, so its kind belongs to the state.
@@ -134,7 +139,7 @@ export class PatternMatcher {
     let next: number[] = [];
     for (let at = from; threads.length > 0; at += sequenceLength(subject[at])) {
       if (this.step(subject, at, threads, next, budget)) return true;
-      if (at >= subject.length) break;
+      if (at >= this.textEnd) break;
       const emptied = threads;
       threads = next;
       next = emptied;
@@ -150,7 +155,9 @@ export class PatternMatcher {
   private step(subject: Buffer, at: number, threads: number[], next: number[], budget: Budget): boolean {
     const { instructions, visited } = this;
     const generation = ++this.generation;
-    const codePoint = at < subject.length ? codePointAt(subject, at) : NO_BYTE;
+    const codePoint = at < this.textEnd ? codePointAt(subject, at) : NO_BYTE;
+    const before = at > this.textStart ? subject[at - 1] : NO_BYTE;
+    const after = at < this.textEnd ? subject[at] : NO_BYTE;
     let isMatch = false;
     let count = 0;
     while (threads.length > 0 && !isMatch) {
@@ -164,7 +171,7 @@ export class PatternMatcher {
         if (instruction.matchRune(codePoint)) next.push(out);
       } else if (op === OP.alt || op === OP.altMatch) threads.push(out, arg);
       else if (op === OP.capture || op === OP.nop) threads.push(out);
-      else if (op === OP.assertion && (arg & ~assertionsAt(subject, at)) === 0) threads.push(out);
+      else if (op === OP.assertion && (arg & ~assertionsBetween(before, after)) === 0) threads.push(out);
       else isMatch = op === OP.match;
     }
     budget.spend(count * WORK_PER_INSTRUCTION);
@@ -183,10 +190,8 @@ function codePointAt(subject: Buffer, at: number): number {
   return codePoint;
 }
 
-/** Returns the bits of the assertions that hold before the byte at `at`. */
-function assertionsAt(subject: Buffer, at: number): number {
-  const before = at > 0 ? subject[at - 1] : NO_BYTE;
-  const after = at < subject.length ? subject[at] : NO_BYTE;
+/** Returns the bits of the assertions that hold between two bytes. NO_BYTE stands for an end of the text. */
+function assertionsBetween(before: number, after: number): number {
   let bits: number = isWordByte(before) === isWordByte(after) ? AT.noWordBoundary : AT.wordBoundary;
   if (before === NO_BYTE) bits |= AT.textStart | AT.lineStart;
   if (before === LF) bits |= AT.lineStart;

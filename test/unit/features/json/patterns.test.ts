@@ -24,6 +24,9 @@ test('the matcher agrees with re2js', () => {
     const matcher = new PatternMatcher(compiled);
     const found = subjects.filter((subject) => matcher.test(Buffer.from(subject), budget));
     expect(found, pattern).toEqual(subjects.filter((subject) => compiled.matcher(Buffer.from(subject)).find()));
+    const matchesWithin = (subject: string): boolean =>
+      matcher.test(Buffer.from(`a${subject}a`), budget, 1, 1 + Buffer.byteLength(subject));
+    expect(subjects.filter(matchesWithin), `${pattern} in a range`).toEqual(found);
   }
 });
 
