@@ -7,6 +7,7 @@ import { isCount, isOpenBlock, nameInPair, propertyOf, type Signature } from './
 import { invalidCall, surplusError, unknownOptionError } from './usage/argument-errors.ts';
 import { jsonText } from './values/json-values.ts';
 import type { MethodArgument } from './values/method-arguments.ts';
+import { vectorWords } from './values/vector-field.ts';
 
 type Fields = Record<string, unknown>;
 
@@ -199,8 +200,11 @@ function addElement(words: unknown[], argument: MethodArgument, value: unknown, 
       if (inner![i].token !== undefined) words.push(inner![i].token);
       words.push(wordOf(inner![i], parts[i], signature));
     }
-  } else if (inner !== undefined && Array.isArray(value)) for (const word of value) words.push(word);
-  else words.push(wordOf(argument, value, signature));
+  } else if (inner !== undefined && Array.isArray(value)) {
+    for (const word of value)
+      if (argument.takesVectorField && isRecord(word)) words.push(...vectorWords(word, signature));
+      else words.push(word);
+  } else words.push(wordOf(argument, value, signature));
 }
 
 /**

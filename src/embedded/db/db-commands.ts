@@ -22,6 +22,7 @@ import type {
   SearchResult,
   StreamEntry,
   Value,
+  VectorField,
 } from './values/value-types.ts';
 
 export type GetexOptions = { ex?: Integer; px?: Integer; exat?: Integer; pxat?: Integer; persist?: boolean };
@@ -342,6 +343,7 @@ export type FtCreateOptions = {
   stopwords?: List<Value>;
   temporary?: Integer;
   skipinitialscan?: boolean;
+  ifnotexists?: boolean;
 };
 export type FtDropindexOptions = { dd?: boolean };
 export type FtListOptions = { withcode?: boolean; dictionaries?: boolean };
@@ -2809,9 +2811,13 @@ export interface Commands<S, F extends Form> {
   /**
    * FT.CREATE: Creates an index of hashes or JSON documents. Complexity: O(1); existing keys are indexed incrementally.
    */
-  ftCreate(index: Value, field: List<Value | readonly Value[]>, options?: FtCreateOptions): Result<S, F, 'OK'>;
+  ftCreate(
+    index: Value,
+    field: List<Value | readonly (Value | VectorField)[]>,
+    options?: FtCreateOptions,
+  ): Result<S, F, 'OK'>;
   /** FT.ALTER: Adds fields to an index. Complexity: O(1); existing keys are indexed incrementally. */
-  ftAlter(index: Value, field: List<Value | readonly Value[]>): Result<S, F, 'OK'>;
+  ftAlter(index: Value, field: List<Value | readonly (Value | VectorField)[]>): Result<S, F, 'OK'>;
   /** FT.DROPINDEX: Deletes an index, and with DD its keys. Complexity: O(1); with DD O(N) for N documents, in steps. */
   ftDropindex(index: Value, options?: FtDropindexOptions): Result<S, F, 'OK'>;
   /** FT.ALIASADD: Gives an index another name. Complexity: O(1). */

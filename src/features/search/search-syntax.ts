@@ -50,6 +50,7 @@ export const CREATE_ARGUMENTS = [
   list('STOPWORDS', 'word'),
   option('TEMPORARY', integer('seconds')),
   optionalToken('SKIPINITIALSCAN'),
+  optionalToken('IFNOTEXISTS'),
   token('SCHEMA'),
   FIELDS,
 ];

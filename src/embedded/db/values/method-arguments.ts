@@ -17,6 +17,8 @@ export interface MethodArgument extends CommandDocArgument {
    * `MAXLEN ~ 1000`, and must follow those options in the argument list.
    */
   qualifies?: string[];
+  /** Set for a field of a search index, which may contain a VectorField after the word VECTOR. */
+  takesVectorField?: true;
   /** The value that is sent if the call omits this option. */
   defaultValue?: number;
 }
@@ -54,6 +56,7 @@ const CHANGES: [RegExp, MethodArgument[] | Partial<MethodArgument>][] = [
   [/^json\.get (indent|newline|space)$/, []],
   // node-redis sends DIALECT 2 by default, so a query returns the same results through both.
   [/^ft\.(search|aggregate) dialect$/, { defaultValue: 2 }],
+  [/^ft\.(create|alter) field$/, { takesVectorField: true }],
   // Both scores use the same keyword in the command, so they need distinct option names.
   [/^ft\.hybrid text-score$/, { property: 'textScoreAs' }],
   [/^ft\.hybrid vector-score$/, { property: 'vectorScoreAs' }],

@@ -110,6 +110,26 @@ export interface PendingSummary<S = string> {
 }
 
 /**
+ * The attributes of a vector field of `ftCreate`. Those from `m` on apply to HNSW.
+ *
+ * @example
+ * db.ftCreate('pages', [['embedding', 'VECTOR', { dim: 384, metric: 'COSINE' }]]);
+ */
+export interface VectorField {
+  /** The number of components. */
+  dim: number;
+  metric: 'COSINE' | 'IP' | 'L2';
+  /** @default 'HNSW' */
+  algorithm?: 'FLAT' | 'HNSW';
+  /** @default 'FLOAT32' */
+  type?: 'FLOAT32' | 'FLOAT64' | 'FLOAT16' | 'BFLOAT16' | 'INT8' | 'UINT8';
+  m?: number;
+  efConstruction?: number;
+  efRuntime?: number;
+  epsilon?: number;
+}
+
+/**
  * The fields of a search hit: the fields of a hash or the properties of a JSON document, plus any vector distances that
  * the query names.
  */

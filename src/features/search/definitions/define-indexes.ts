@@ -106,9 +106,18 @@ export function checkHeap(ctx: CommandContext, catalog: Catalog, bytes: number):
 
 export const ftCreate = definitionHandler((ctx, catalog, [, ...rest], prepared) => {
   if (ctx.db !== 0) throw new SearchError('Cannot create index on db != 0');
-  const words = ['FT.CREATE', ...rest];
-  checkSize(ctx, words[1], words);
-  if (!ctx.isRecord && catalog.find(words[1]) !== undefined) throw new SearchError('Index already exists');
+  const given = ['FT.CREATE', ...rest];
+  checkSize(ctx, given[1], given);
+  // Neither the catalog nor the record gets the option, because Redis and earlier versions do not know it.
+  const mayBeConditional = isLimited(ctx) && given.some((word) => word.toUpperCase() === 'IFNOTEXISTS');
+  const conditionsAt = mayBeConditional ? new IndexDefinition(given).conditionsAt : new Set<number>();
+  const words = given.filter((_, at) => !conditionsAt.has(at));
+  const found = ctx.isRecord ? undefined : catalog.find(words[1]);
+  if (found !== undefined) {
+    if (conditionsAt.size === 0) throw new SearchError('Index already exists');
+    checkClient(ctx, found);
+    return null;
+  }
   const memory = ctx.spaces[CURSOR_SHARD].index;
   if (memory !== null) freeEndedCursors(memory, catalog);
   // Store the definition without validation for a replayed record, and for an unusable definition that an internal

@@ -127,6 +127,8 @@ export class IndexDefinition {
   readonly synonyms: Synonyms;
   /** The positions of the option SKIPINITIALSCAN in `words`. */
   readonly skipsAt = new Set<number>();
+  /** The positions of the option IFNOTEXISTS, which only a client's command has. */
+  readonly conditionsAt = new Set<number>();
   private readonly byName = new Map<string, Field>();
 
   /** Throws SearchError if the arguments are invalid or unsupported. */
@@ -162,6 +164,7 @@ export class IndexDefinition {
     else if (words.takes('STOPWORDS')) this.stopWords = new Set(words.list('STOPWORDS').map(lowerCase));
     else if (words.takes('TEMPORARY')) this.temporarySeconds = words.count('TEMPORARY');
     else if (words.takes('SKIPINITIALSCAN')) this.skipsAt.add(words.position - 1);
+    else if (words.takes('IFNOTEXISTS')) this.conditionsAt.add(words.position - 1);
     else if (words.takes('LANGUAGE')) this.language = takeLanguage(words);
     else if (words.takes('INDEXALL')) words.choice('INDEXALL', ['ENABLE', 'DISABLE']);
     else if (words.takes('SCORE')) this.score = words.number('SCORE');

@@ -3,6 +3,7 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Db } from '../../../../src/embedded/db/db-api.ts';
+import type { Value, VectorField } from '../../../../src/embedded/db/values/value-types.ts';
 import { createServer } from '../../../../src/embedded/embedded-server.ts';
 import type { SkeinServer } from '../../../../src/embedded/program-api.ts';
 import { blobOf } from '../../features/search/search-server.ts';
@@ -12,7 +13,7 @@ let db: Db;
 beforeAll(async () => {
   server = await createServer({ port: false, shards: 2 });
   db = server.db;
-  const look = ['look', 'VECTOR', 'FLAT', 6, 'TYPE', 'FLOAT32', 'DIM', 2, 'DISTANCE_METRIC', 'L2'];
+  const look = ['look', 'VECTOR', { algorithm: 'FLAT', dim: 2, metric: 'L2' }] as const;
   const fields = [['name', 'TEXT'], ['city', 'TAG'], ['price', 'AS', 'cost', 'NUMERIC', 'SORTABLE'], look];
   // Use the async API first: a synchronous call can load the search module only in the built package.
   await db.async.ftCreate('shoes', fields, { prefix: ['shoe:', 'boot:'] });
@@ -125,4 +126,34 @@ test('ftSearch returns documents as JavaScript values that jsonSet and hset acce
   db.hset('shoe:5', { name: 'sandal', $: 'no JSON' });
   db.hset('fields', db.ftSearch<Record<string, string>>('shoes', 'sandal').documents[0].value);
   expect(db.hgetall('fields')).toEqual({ name: 'sandal', $: 'no JSON' });
+});
+
+test('ifnotexists keeps an index that exists, and is no part of a new definition', async () => {
+  const definitionOf = (name: string) => JSON.stringify(db.call('FT.INFO', name));
+  const before = definitionOf('shoes');
+  expect(db.ftCreate('shoes', [['other', 'TAG']], { ifnotexists: true })).toBe('OK');
+  expect(definitionOf('shoes')).toBe(before);
+  expect(() => db.ftCreate('shoes', [['other', 'WRONG']], { ifnotexists: true })).toThrow();
+  const create = () => db.ftCreate('notes', [['IFNOTEXISTS', 'TAG']], { prefix: 'note:', ifnotexists: true });
+  expect([create(), create()]).toEqual(['OK', 'OK']);
+  db.hset('note:1', { IFNOTEXISTS: 'x' });
+  await server.restore(await server.snapshot());
+  expect(db.ftSearch('notes', '@IFNOTEXISTS:{x}').total).toBe(1);
+  expect(() => db.ftCreate('notes', [['IFNOTEXISTS', 'TAG']])).toThrow('Index already exists');
+  db.call('FT.DROPINDEX', 'notes', 'DD');
+});
+
+test('a vector field given as an object equals its arguments, and a wrong property is named', () => {
+  const attributesOf = (field: (Value | VectorField)[]) => {
+    db.ftCreate('typed', [field], { prefix: 'typed:' });
+    const { attributes } = db.call('FT.INFO', 'typed') as { attributes: unknown };
+    db.call('FT.DROPINDEX', 'typed');
+    return attributes;
+  };
+  const words = ['HNSW', 8, 'TYPE', 'FLOAT32', 'DIM', 3, 'DISTANCE_METRIC', 'COSINE', 'M', 24];
+  const attributes = attributesOf(['v', 'VECTOR', { dim: 3, metric: 'COSINE', m: 24 }]);
+  expect(attributes).toEqual(attributesOf(['v', 'VECTOR', ...words]));
+  expect(JSON.stringify(attributes)).toContain('COSINE');
+  // @ts-expect-error The property is called dim.
+  expect(() => attributesOf(['v', 'VECTOR', { dimensions: 3, metric: 'L2' }])).toThrow('not dimensions');
 });
