@@ -22,7 +22,7 @@ const PROJECT = join(import.meta.dirname, '..');
 const EXPORTS = join(PROJECT, 'src/embedded/exports');
 
 /** The thread entry points in workers/ that the library starts. They cannot use top-level await. */
-const THREADS = ['embedded', 'link', 'gateway', 'journal', 'sync-lane', 'background', 'claim-probe'];
+const THREADS = ['embedded', 'link', 'gateway', 'owner', 'journal', 'sync-lane', 'background', 'claim-probe'];
 
 /**
  * Puts all modules into one chunk, except the entry points and the module that imports ioredis, which the application

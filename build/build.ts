@@ -29,6 +29,7 @@ const ENTRIES = [
   ['workers/journal', 'workers/sync-lane'],
   ['workers/background'],
   ['workers/claim-probe'],
+  ['workers/gateway'],
   ['workers/load'],
   ['workers/raft'],
   ['workers/cluster'],
@@ -39,8 +40,8 @@ const ENTRIES = [
  * imports, so that disabled features do not split this code into many chunks.
  */
 const ALWAYS_LOADED: Readonly<Record<string, RegExp>> = {
-  'src/main': /[\\/](features[\\/]list|main[\\/]acceptor|start-options|replication-main)\.ts$/,
-  'workers/shard': /[\\/](features[\\/]list|worker-thread|key-moves|replication-worker)\.ts$/,
+  'src/main': /[\\/](features[\\/]list|main[\\/]acceptor|start-options|replication-main|joining-(feature|main))\.ts$/,
+  'workers/shard': /[\\/](features[\\/]list|worker-thread|key-moves|replication-worker|joining-feature)\.ts$/,
 };
 
 /**
@@ -51,10 +52,11 @@ const EARLY = /[\\/](env[\\/][a-z-]+|supervisor|worker-count|settings-parser)\.t
 
 /**
  * Returns a plugin that omits feature modules that this entry point's thread never loads. Features import
- * `<name>-main.ts` only on the main thread and `<name>-worker.ts` only on workers; other threads import neither.
+ * `<name>-main.ts` only on the main thread and `<name>-worker.ts` only on workers; other threads import neither. The
+ * main program needs both, because `skein cli --dir` can run an embedded server.
  */
 function withoutOtherThreads(entry: string): Plugin {
-  const own = { 'src/main': '-main.ts', 'workers/shard': '-worker.ts' }[entry];
+  const own = { 'src/main': '.ts', 'workers/shard': '-worker.ts' }[entry];
   const isUnused = (id: string): boolean => /-(main|worker)\.ts$/.test(id) && !(own !== undefined && id.endsWith(own));
   return {
     name: 'without other threads',

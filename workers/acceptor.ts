@@ -39,10 +39,11 @@ export async function startServer(args: readonly string[], inherited: readonly n
   void Promise.all(workers.map((worker) => new Promise((resolve) => worker.once('message', resolve)))).then(
     favourInlining,
   );
-  const [{ Acceptor }, { prepareFeatures }] = await Promise.all([
+  const [{ Acceptor }, { prepareFeatures }, { withJoining }] = await Promise.all([
     import('../src/server/main/acceptor.ts'),
     import('../src/server/main/feature.ts'),
+    import('../src/embedded/join/program/joining-feature.ts'),
   ]);
-  await new Acceptor(await prepareFeatures(FEATURES, start, processHost), workers, processHost).run();
+  await new Acceptor(await prepareFeatures(withJoining(FEATURES), start, processHost), workers, processHost).run();
   releaseCompileCache();
 }

@@ -34,9 +34,10 @@ import { runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
 import { serverClosed, skeinError } from './errors.ts';
 import { addExitHook } from './exit-hooks.ts';
+import { checkBackground } from './join/background/background-option.ts';
 import type { JournalLocation } from './join/ipc-path.ts';
-import { IpcServer } from './join/ipc-server.ts';
 import { journalLocationOf, openDirectory } from './join/open-directory.ts';
+import { type BackgroundEvents, IpcServer } from './join/owner/ipc-server.ts';
 import { ChangeTracker, firstChanges, type RuntimeChanges } from './join/runtime-changes.ts';
 import type { ExplicitSettings } from './join/shared-settings.ts';
 import { KeySnapshot, restoreKeySnapshot, takeKeySnapshot } from './key-snapshot.ts';
@@ -45,7 +46,7 @@ import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from '.
 import type { ReplicaMemory } from './replica/link-view.ts';
 import { awaitFirstSync, Replica, runnerFor } from './replica/replica.ts';
 import { type ReplicaPlan, replicaPlanOf } from './replica/replica-options.ts';
-import { inspectBriefly, urlOf } from './server-address.ts';
+import { inspectBriefly, urlOf, urlPassword } from './server-address.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
 import { settingsOf } from './server-options.ts';
 import type { SharedClock } from './shared-clock.ts';
@@ -57,7 +58,8 @@ import { startThread } from './thread-server.ts';
  * only in memory and logs nothing. The server keeps the process alive until `close()` is called.
  *
  * With `dir`, the data is persisted in an AOF. If another process has already opened that directory, this call joins
- * that process and shares its data. The port then requires a generated password, which is part of `server.url`.
+ * that process and shares its data. The port then requires a generated password, which is part of `server.url`. With
+ * `background`, the server runs in a process of its own.
  *
  * @param options Any setting of skein.conf, plus the options in {@link ServerOptions}.
  * @returns The server, once it has loaded its data and accepts commands.
@@ -90,14 +92,14 @@ export async function createServer(options: ServerOptions = {}): Promise<SkeinSe
 function startOrJoin(options: ServerOptions): Promise<SkeinServer> {
   const start = (location?: JournalLocation): Promise<SkeinServer> =>
     options.ownThread === true ? startThread(options, location) : startInThisThread(options, { location });
-  if (options.dir === undefined) return start();
-  const { loaded } = parseOptions(options);
-  const location = journalLocationOf(loaded);
-  return location === null ? start() : openDirectory(location, loaded, options, () => start(location));
+  const loaded = options.dir === undefined ? null : parseOptions(options).loaded;
+  const location = loaded && journalLocationOf(loaded);
+  checkBackground(options.background, location !== null);
+  return location === null ? start() : openDirectory(location, loaded!, options, () => start(location));
 }
 
 function parseOptions(options: ServerOptions, inherited?: ExplicitSettings) {
-  const { log = () => {}, ownThread: _, ownerTimeout: __, clock, replica, ...given } = options;
+  const { log = () => {}, ownThread: _, ownerTimeout: __, background: ___, clock, replica, ...given } = options;
   const plan = replicaPlanOf(given, replica);
   const settings = plan?.settings ?? given;
   const follows = followsFakeTimers(clock);
@@ -127,6 +129,10 @@ export interface OwnOptions {
   isPortClosed?: boolean;
   /** Called after the settings or the users have changed, and with them perhaps the server's URL. */
   onSettings?: () => void;
+  /** The free port to open if it is available, because clients know it from the previous owner. */
+  preferredPort?: number;
+  /** Set in a background process. */
+  background?: BackgroundEvents;
 }
 
 /**
@@ -135,18 +141,22 @@ export interface OwnOptions {
  */
 export async function startInThisThread(options: ServerOptions, own: OwnOptions = {}): Promise<EmbeddedServer> {
   const { log, plan, follows, loaded, wantsFreePort } = parseOptions(options, own.inherited);
-  const host = new EmbeddedHost(log, own.clock);
+  const host = new EmbeddedHost((line) => {
+    log(line);
+    if (own.background !== undefined) ipcServer!.sendLog(line);
+  }, own.clock);
   host.letsProcessEnd = own.letsProcessEnd === true;
   host.isPrompt = follows;
   const changes = own.changes ?? firstChanges(loaded, own.isPortClosed ?? options.port === false);
   const worker = new LocalWorker(host, changes.generatedPasswords);
-  const ipcServer = own.location === undefined ? null : new IpcServer(own.location, loaded, host);
+  const ipcServer: IpcServer | null =
+    own.location === undefined ? null : new IpcServer(own.location, loaded, host, own.background ?? 'application');
   try {
     await ipcServer?.open();
     const values = new Map([...loaded.values, ...changes.settings]);
     const acceptor = new Acceptor(await prepareFeatures(FEATURES, { ...loaded, values }, host), [worker], host);
     claimUnixSocket(acceptor);
-    if (wantsFreePort) await acceptor.listeners.openFreePort();
+    if (wantsFreePort && values.get('port') === 0) await acceptor.listeners.openFreePort(own.preferredPort);
     const tracker = ipcServer && new ChangeTracker(acceptor.settings, acceptor.users, changes);
     // Also wait for `closed`, because a failure can stop the server while `run` stays pending.
     await Promise.race([acceptor.run().then(() => acceptor.journalThreads.running), host.closed]);
@@ -155,13 +165,16 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
     // A takeover does not wait for a rewrite, because the calls of the joined processes are waiting.
     if (own.inherited === undefined) await compactFiles(host, acceptor, server.clockEffects, 'open');
     if (host.hasEnded) throw serverClosed();
-    ipcServer?.serve({
-      server,
-      acceptor,
-      worker: worker.thread!,
-      tracker: tracker!,
-      isHeir: own.changes !== undefined,
-    });
+    if (ipcServer !== null) {
+      const hooks = { beforeStop: () => ipcServer.dismiss(), afterWorkersStop: () => ipcServer.untilRelayed() };
+      acceptor.featureParts.push(hooks);
+      ipcServer.serve({
+        address: server,
+        worker: worker.thread!,
+        tracker: tracker!,
+        isHeir: own.changes !== undefined,
+      });
+    }
     reportChanges(acceptor, worker.thread!, () => {
       own.onSettings?.();
       ipcServer?.sendWelcomes();
@@ -274,12 +287,7 @@ export class EmbeddedServer implements SkeinServer {
     // server uses the same port.
     const [open] = listeners.addressesOf('tcp');
     const host = open === undefined ? this.address.host : reachableHost(open.address);
-    users.sync();
-    // ACL rules may have replaced `requirepass`. In a URL it would override the credentials in a client's options.
-    const bytes = Buffer.from(settings.text('requirepass'), 'latin1');
-    const password =
-      !users.isOpen && users.default.isOn && users.default.acceptsPassword(bytes) ? bytes.toString() : '';
-    return (this.address = { host, port: settings.number('port'), password });
+    return (this.address = { host, port: settings.number('port'), password: urlPassword(settings, users) });
   }
 
   get port(): number {

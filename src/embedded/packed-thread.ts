@@ -4,20 +4,21 @@
  * unchanged, and no file is needed at run time.
  */
 import { Worker, type WorkerOptions } from 'node:worker_threads';
-import type { PoolOptions, ThreadPool } from '../env/new-thread.ts';
+import type { PoolOptions, ProcessEntry, ThreadPool } from '../env/new-thread.ts';
 import { limitsOfThreads } from '../env/thread-memory.ts';
 
 declare function require(name: './thread-code.cjs'): Readonly<Record<string, string>>;
 
 /**
- * The bootstrap code of each thread: a loader for CommonJS modules that are supplied as source strings. The loader is
- * itself a string, because a bundler would rewrite a function. The modules' file names are used only in stack traces.
- * If the entry module exports `runTask`, the loader passes it the tasks of `newPool` one at a time.
+ * The bootstrap code of each thread or process: a loader for CommonJS modules that are supplied as source strings. The
+ * loader is itself a string, because a bundler would rewrite a function. The modules' file names are used only in stack
+ * traces. If the entry module exports `runTask`, the loader passes it the tasks of `newPool` one at a time.
  */
 const LOADER = `
 const threads = process.getBuiltinModule('node:worker_threads');
 const { compileFunction } = process.getBuiltinModule('node:vm');
-const { code, entry, workerData } = threads.workerData;
+const { code, entry, workerData } =
+  threads.workerData ?? JSON.parse(process.getBuiltinModule('node:fs').readFileSync(4, 'utf8'));
 const loaded = new Map([
   ['./thread-code.cjs', { exports: code }],
   ['node:worker_threads', { exports: { ...threads, workerData } }],
@@ -51,6 +52,11 @@ export function newThread(name: string, options: WorkerOptions = {}): Worker {
   const workerData = { code, entry, workerData: options.workerData };
   const resourceLimits = limitsOfThreads(1, options.resourceLimits);
   return new Worker(LOADER, { ...withoutProgramOptions(), ...options, resourceLimits, eval: true, workerData });
+}
+
+/** Returns how to run `workers/<name>.ts` as a process. */
+export function processEntry(name: string): ProcessEntry {
+  return { args: ['-e', LOADER], code: JSON.stringify({ code: require('./thread-code.cjs'), entry: `./${name}.cjs` }) };
 }
 
 /**

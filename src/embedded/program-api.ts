@@ -26,6 +26,14 @@ export interface ServerOptions extends ServerSettings {
    */
   ownThread?: boolean;
   /**
+   * Runs the server of `dir` in a background process, which all processes with that `dir` share. Your application can
+   * then restart without loading the data again. The process closes the server and exits `idleTimeout` milliseconds
+   * after the last process has left, by default after one minute.
+   *
+   * @default false
+   */
+  background?: boolean | { idleTimeout?: number };
+  /**
    * The source of the server's time. With 'fake-timers', the server follows the fake timers of Vitest, Jest, node:test
    * or Sinon whenever they replace `Date`, and uses the system clock otherwise.
    *
@@ -107,7 +115,7 @@ export interface SkeinServer extends AsyncDisposable {
    *
    * @throws `SKEIN_SERVER_CLOSED` if the server is closed.
    * @throws `SKEIN_UNSUPPORTED_RUNTIME` on Bun and Deno.
-   * @throws `SKEIN_INVALID_STATE` if this process joined another process's `dir`.
+   * @throws `SKEIN_INVALID_STATE` with `background`, or if this process joined another process's `dir`.
    * @example
    * new Worker('./worker.js', { workerData: server.share() });
    */
@@ -124,7 +132,7 @@ export interface SkeinServer extends AsyncDisposable {
    * Takes an in-memory copy of all keys and search index definitions, for use with `restore()`. No file is written.
    *
    * @throws `SKEIN_SERVER_CLOSED` if the server is closed.
-   * @throws `SKEIN_INVALID_STATE` if this process joined another process's `dir`.
+   * @throws `SKEIN_INVALID_STATE` with `background`, or if this process joined another process's `dir`.
    * @example
    * server.db.hset('user:1', { name: 'Ada' });
    * const fixture = await server.snapshot();
@@ -136,7 +144,7 @@ export interface SkeinServer extends AsyncDisposable {
    *
    * @throws `SKEIN_INVALID_ARGUMENT` if `snapshot` is not a result of `snapshot()`.
    * @throws `SKEIN_SERVER_CLOSED` if the server is closed, or `READONLY` on a read-only replica.
-   * @throws `SKEIN_INVALID_STATE` if this process joined another process's `dir`.
+   * @throws `SKEIN_INVALID_STATE` with `background`, or if this process joined another process's `dir`.
    * @example
    * const fixture = await server.snapshot();
    * beforeEach(() => server.restore(fixture));
@@ -170,7 +178,8 @@ export interface SkeinServer extends AsyncDisposable {
  * clock forward expires keys and times out blocked commands. Moving it backward changes only the date: expired keys do
  * not return.
  *
- * In a process that joined another process's `dir`, every change rejects with `SKEIN_INVALID_STATE`.
+ * With `background`, and in a process that joined another process's `dir`, every change rejects with
+ * `SKEIN_INVALID_STATE`.
  *
  * @example
  * server.db.set('session', 'ada', { ex: 60 });

@@ -13,7 +13,7 @@ export function checkOptionTypes(options: ServerOptions): void {
   };
   if (typeof options !== 'object' || options === null)
     refuse("The options must be an object, such as { dir: './data' }");
-  const { log, ownThread, ownerTimeout, replica, ...settings } = options;
+  const { log, ownThread, ownerTimeout, replica, background: _, ...settings } = options;
   if (log !== undefined && typeof log !== 'function') refuse('The option log must be a function, such as console.log');
   if (ownThread !== undefined && typeof ownThread !== 'boolean') refuse('The option ownThread must be true or false');
   if (ownerTimeout !== undefined && !(Number.isFinite(ownerTimeout) && ownerTimeout > 0))

@@ -3,6 +3,7 @@
  * application's bundler does not include files that are referenced only by path.
  */
 import { createRequire } from 'node:module';
+import { fileURLToPath } from 'node:url';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import { limitsOfThreads } from './thread-memory.ts';
 
@@ -88,6 +89,17 @@ export function newPool<Task, Result>(
     },
     close: () => close(new Error('the thread pool is closed')),
   };
+}
+
+/** How Node.js runs an entry point as a process. It needs `code` on descriptor 4, if that is not null. */
+export interface ProcessEntry {
+  readonly args: readonly string[];
+  readonly code: string | null;
+}
+
+/** Returns how to run `workers/<name>.ts` as a process. */
+export function processEntry(name: string): ProcessEntry {
+  return { args: [fileURLToPath(entryOf(name))], code: null };
 }
 
 function entryOf(name: string): URL {

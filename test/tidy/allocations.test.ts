@@ -107,7 +107,6 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/embedded/adapters/connection-stream.ts': 1,
   'src/embedded/adapters/pipe-links.ts': 1,
   'src/embedded/attach/served-thread.ts': 1,
-  'src/embedded/attach/server-link.ts': 1,
   'src/embedded/db/local-runner.ts': 1,
   'src/embedded/join/channel-socket.ts': 1,
   'src/embedded/join/exactly-once-sender.ts': 3,

@@ -1,11 +1,10 @@
-/** One HTTP worker of the shop. All workers open the same directory: the first owns the data, and the others join. */
+/** One HTTP worker of the shop. All workers open the same directory, and so share one background server. */
 import { createServer as createHttpServer, type IncomingMessage } from 'node:http';
 import { Server } from 'node:net';
 import { createServer } from 'skein-server';
 import { initializeStock, issueToken, placeOrder, RequestError, recordPayment } from './shop.js';
 
-const skein = await createServer({ dir: './data', port: false, log: console.log });
-const { db } = skein;
+const { db } = await createServer({ dir: './data', background: true, port: false, log: console.log });
 initializeStock(db);
 
 function route(request: IncomingMessage): object {
@@ -40,4 +39,4 @@ http.listen(Number(process.env.PORT ?? 3000), '127.0.0.1', () => process.send?.(
 
 // PM2 sends SIGINT before a reload or a stop. In Node.js 26, http.close() also drops the accepted connections whose
 // request has not been read yet. The close() of net.Server waits for them.
-process.on('SIGINT', () => Server.prototype.close.call(http, () => skein.close().then(() => process.exit())));
+process.on('SIGINT', () => Server.prototype.close.call(http, () => process.exit()));

@@ -9,7 +9,7 @@ import { makeOwnClient } from '../db/own-client.ts';
 import { type Channel, Channels } from './channels.ts';
 import { bellOf, type SlotMemory } from './link-memory.ts';
 import { ReadCollector } from './read-reports.ts';
-import { TransactionServer } from './transaction-server.ts';
+import { RingTransactions } from './ring-transactions.ts';
 
 const TOO_MANY_CLIENTS = Buffer.from('-ERR max number of clients reached\r\n');
 
@@ -20,7 +20,7 @@ export class ServedThread {
   private readonly worker: WorkerThread;
   private readonly name: string;
   private readonly channels: Channels;
-  private readonly transactions: TransactionServer;
+  private readonly transactions: RingTransactions;
   private readonly bell: { ring(): void };
   /**
    * Buffered request bytes, all for the connection `gatheredFor`. They run as one quantum, which needs only one journal
@@ -38,7 +38,7 @@ export class ServedThread {
     const accept = (channel: Channel): void => this.connect(channel);
     this.channels = new Channels({ input: slot.requests, output: slot.replies, bell: this.bell, accept });
     this.reads = new ReadCollector(slot, worker, name);
-    this.transactions = new TransactionServer(worker, slot, name);
+    this.transactions = new RingTransactions(worker, slot, name);
   }
 
   /** Executes the requests that the thread has sent. Returns true if more input may be pending. */

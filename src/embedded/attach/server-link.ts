@@ -4,6 +4,7 @@
  */
 import { EventEmitter } from 'node:events';
 import type { MessagePort } from 'node:worker_threads';
+import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { type Scheduler, systemScheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
@@ -18,10 +19,27 @@ import { type Admission, CONTROL, markClosed, SLOT, transactionBellOf } from './
  */
 const PROBE_MS = 200;
 
+/** Connections to a server, whose replies a thread can wait for without its event loop. */
+export interface BlockingLink {
+  /** True once the server has stopped. */
+  readonly isClosed: boolean;
+  /** Returns the error for a request whose connection has closed. */
+  closedError(): Error;
+  /** Opens a connection whose replies are emitted as 'data' events. */
+  openStream(): ByteStream;
+  /** Delivers the input that has arrived. */
+  poll(): void;
+  /**
+   * Blocks the thread, while delivering input, until `isDone` returns true. Throws SKEIN_SERVER_CLOSED if the server
+   * stops first.
+   */
+  waitUntil(isDone: () => boolean): void;
+}
+
 /**
  * Used on the attached thread. Replies are delivered by its event loop, or by `waitUntil` while the thread is blocked.
  */
-export class ServerLink {
+export class ServerLink implements BlockingLink {
   readonly channels: Channels;
   readonly serverBell: { ring(): void };
   private readonly control: Int32Array;
@@ -36,7 +54,8 @@ export class ServerLink {
    */
   private readonly canProbe: boolean;
   private readonly scheduler: Scheduler;
-  private isListening = false;
+  /** True until the event loop listens for replies. It never does for transactions, which are synchronous. */
+  private mustListen: boolean;
   private holds = 0;
 
   /**
@@ -56,6 +75,7 @@ export class ServerLink {
     this.callBell = new Doorbell(words, SLOT.callBell);
     this.loopBell = new Doorbell(words, SLOT.loopBell);
     const isMain = rings === 'requests';
+    this.mustListen = isMain;
     const [input, output] = isMain
       ? [slot.replies, slot.requests]
       : [slot.transactionReplies, slot.transactionRequests];
@@ -70,7 +90,6 @@ export class ServerLink {
     return this.control[CONTROL.closed] !== 0;
   }
 
-  /** Returns the error for a request whose connection has closed. */
   readonly closedError = (): Error => {
     if (this.isClosed || this.process?.[PROCESS.stopping] === 1) return serverClosed();
     return skeinError(
@@ -85,19 +104,18 @@ export class ServerLink {
     return channel;
   }
 
-  /** Opens a connection whose replies are emitted as 'data' events, normally from the event loop. */
   openStream(): ByteStream {
     const { channels } = this;
     const events = new EventEmitter();
     const channel = this.open({
       // Copy the bytes, because the ring reuses its memory after the call, and the consumer retains the start of an
       // incomplete reply.
-      onBytes: (buf, start, end) => events.emit('data', Buffer.from(buf.subarray(start, end))),
+      onBytes: (buf, start, end) => events.emit('data', copyOf(buf, start, end)),
       onSent() {},
       onClosed: () => events.emit('close'),
     });
-    if (!this.isListening) this.loopBell.listen(() => channels.poll(), this.scheduler);
-    this.isListening = true;
+    if (this.mustListen) this.loopBell.listen(() => channels.poll(), this.scheduler);
+    this.mustListen = false;
     return Object.assign(events, {
       write: (bytes: Buffer) => channels.send(channel, bytes, 0, bytes.length),
       end: () => channels.halfClose(channel),
@@ -118,10 +136,10 @@ export class ServerLink {
     };
   }
 
-  /**
-   * Blocks the thread, while polling all channels, until `isDone` returns true. Throws SKEIN_SERVER_CLOSED if the
-   * server stops first.
-   */
+  poll(): void {
+    this.channels.poll();
+  }
+
   waitUntil(isDone: () => boolean): void {
     for (;;) {
       // Read the flag before polling, so that replies sent before the server stopped are still delivered.

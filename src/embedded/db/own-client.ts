@@ -4,17 +4,17 @@ import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 
 /**
  * Grants a session all permissions regardless of passwords and ACL rules, because the application owns the server. Also
- * selects RESP3 and exempts the client from eviction. `name` is the client name in CLIENT LIST.
+ * selects the protocol version `resp`, and exempts the client from eviction. `name` is the client name in CLIENT LIST.
  */
-export function makeOwnClient(session: Session, name = ''): void {
+export function makeOwnClient(session: Session, name = '', resp: 2 | 3 = 3): void {
   const { users, clients } = session.server;
   session.user = users.server;
   session.authenticated = true;
   session.noEvict = true;
-  session.resp = 3;
+  session.resp = resp;
   session.name = name;
   if (name !== '') clients.describe(session.record, { name });
   clients.setUser(session.record, users.server.name, users.server.number);
-  clients.setResp(session.record, 3);
+  clients.setResp(session.record, resp);
   clients.setFlag(session.record, CLIENT_FLAG.noEvict, true);
 }

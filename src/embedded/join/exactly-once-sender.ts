@@ -16,7 +16,7 @@
 import { NO_SESSION } from '../../engine/dispatch/modes/once-record.ts';
 import type { Random } from '../../env/random.ts';
 import { JOINED_SESSION } from '../../storage/keyspace/own-keys.ts';
-import type { ServerLink } from '../attach/server-link.ts';
+import type { BlockingLink } from '../attach/server-link.ts';
 import { errorText, isFailure, replyValue } from '../db/reply-values.ts';
 import { Request } from '../db/request.ts';
 import { replyError, serverClosed, skeinError } from '../errors.ts';
@@ -44,8 +44,8 @@ export interface SenderListener extends IpcConnectionListener {
 const MAX_SEND_ATTEMPTS = 6;
 const MAX_PREPARATIONS = 30;
 /**
- * Asks the link thread to connect a new channel to the owner. The content is irrelevant: the first bytes on a channel
- * trigger the connection, and are not forwarded.
+ * The first bytes on a channel make the link thread connect it to the owner. On a direct connection they reach the
+ * owner, which ignores an empty line.
  */
 const CONNECT = Buffer.from('\n');
 const NIL = Buffer.from('_\r\n');
@@ -74,14 +74,14 @@ export class ExactlyOnceSender {
   private requestConnection: IpcConnection | null = null;
   /** The id of the owner that sent the most recent greeting. */
   private ownerId = '';
-  private readonly link: ServerLink;
+  private readonly link: BlockingLink;
   private readonly listener: SenderListener;
   private readonly session: OnceSession;
   private hasSession = false;
   private db = 0;
   private watch: 'none' | 'held' | 'lost' = 'none';
 
-  constructor(link: ServerLink, listener: SenderListener, session: OnceSession) {
+  constructor(link: BlockingLink, listener: SenderListener, session: OnceSession) {
     this.link = link;
     this.listener = listener;
     this.session = session;

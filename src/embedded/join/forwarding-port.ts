@@ -8,7 +8,7 @@ import { ClientSocket } from './client-socket.ts';
 import type { Endpoint } from './ipc-messages.ts';
 
 /** Calls `run` as soon as an owner has admitted this process. Returns a function that cancels the call. */
-type WithOwner = (run: (endpoint: Endpoint) => void) => () => void;
+export type WithOwner = (run: (endpoint: Endpoint) => void) => () => void;
 
 /** Relays each client over its own connection to the owner. Clients wait while there is no owner. */
 export class ForwardingPort {
@@ -28,13 +28,17 @@ export class ForwardingPort {
   }
 
   /**
-   * Listens on a free port, and resolves with its number. Binds only the loopback address, because the owner treats
-   * forwarded clients as local, so protected mode cannot reject remote clients.
+   * Listens on `port`, where 0 chooses a free one, and resolves with its number. Binds only the loopback address,
+   * because the owner treats forwarded clients as local, so protected mode cannot reject remote clients.
    */
-  async listen(): Promise<number> {
+  async listen(port: number): Promise<number> {
     const { listener } = this;
-    await once(listener.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
+    await once(listener.listen({ host: '127.0.0.1', port, exclusive: true }), 'listening');
     return (listener.address() as AddressInfo).port;
+  }
+
+  get isListening(): boolean {
+    return this.listener.listening;
   }
 
   /** Closes the port. As after CONFIG SET port 0, its clients stay connected. */

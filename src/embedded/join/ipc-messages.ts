@@ -5,10 +5,13 @@
  *   join           joiner: join ──► owner: prove, with its secret ──► joiner creates the requested proof file, and sends
  *                  proved, with its settings ──► owner, once it is serving and has applied them: warnings, welcome.
  *                  The connection stays open for ping and pong, and for a new welcome whenever its content changes.
- *                  When it closes, the joiner knows that the owner has exited.
+ *                  When it closes, the joiner knows that the owner has exited. `leaving` announces a clean exit.
+ *                  A background owner also sends its log there, and closes its server at the message `replace`.
+ *   tool           the same up to `proved` ──► owner: admitted. Then RESP2, with all permissions
  *   db             joiner: db, with the token ──► owner: `+<owner id>`. Then RESP3, with all permissions
  *   transactions   joiner: transactions, with the token ──► owner: gateway, once the gateway listens (gateway-thread.ts).
  *                  The joiner sends the same message to the gateway, followed by the messages of transaction-messages.ts
+ *   polled         joiner: polled, with the token. Then the messages of transaction-messages.ts, without a gateway
  *   client         joiner: client, with the token. Then RESP, as on a TCP port
  *   own-client     the same for `server.connect()`, which needs no generated password
  */
@@ -50,13 +53,23 @@ export interface Proved {
   readonly previous?: Pick<Welcome, 'token' | 'changes'>;
   /** When the joiner started, as Unix time in ms. It is 0 for the owner's own link thread. */
   readonly startedMs: number;
+  /** For a background owner: the joiner's `idleTimeout`, and whether it has the option `log`. */
+  readonly idleTimeoutMs?: number;
+  readonly wantsLog?: boolean;
 }
+
+/** The connections that the application's thread opens itself: for calls, and for transactions. */
+export const DIRECT_KINDS = ['db', 'polled'] as const;
+export type DirectKind = (typeof DIRECT_KINDS)[number];
 
 export type ToOwner =
   | { kind: 'join'; protocol: number }
   | Proved
-  | { kind: 'ping' }
-  | { kind: 'db' | 'client' | 'own-client' | 'transactions'; token: string };
+  | { kind: 'tool' | 'ping' | 'replace' }
+  | { kind: DirectKind | 'client' | 'own-client' | 'transactions'; token: string };
+
+/** The process in which the server runs: an application, a background process, or the `skein` program. */
+export type OwnerKind = 'application' | 'background' | 'program';
 
 export interface Welcome {
   readonly kind: 'welcome';
@@ -74,13 +87,20 @@ export interface Welcome {
   readonly port: number;
   readonly password: string;
   readonly limits: SizeLimits;
+  readonly owner: OwnerKind;
+  /** The owner's package version. */
+  readonly version: string;
+  /** The result of `networkNamespace` in the owner. */
+  readonly network: string;
+  /** True if the owner serves `polled` connections. */
+  readonly pollsSockets: boolean;
 }
 
 export type FromOwner =
   | Welcome
   | { kind: 'prove'; nonce: string; secret: string }
-  | { kind: 'pong' | 'gateway' }
-  | { kind: 'warning'; text: string }
+  | { kind: 'pong' | 'gateway' | 'admitted' | 'loading' | 'leaving' }
+  | { kind: 'warning' | 'log'; text: string }
   | { kind: 'refusal'; text: string };
 
 /** The owner's socket address and token, with which a joined process opens further connections. */
@@ -89,9 +109,23 @@ export interface Endpoint {
   readonly token: string;
 }
 
-/** Writes one message as a line of JSON. A failure is emitted as an 'error' event of the socket. */
+/**
+ * Asks the link thread, on a new channel, where to open a direct connection. The answer is an Endpoint, or null if the
+ * link thread must relay such connections. `silentToken` names an owner that has not answered on the last connection.
+ */
+export interface Lookup {
+  readonly kind: DirectKind;
+  readonly silentToken?: string;
+}
+
+/** Encodes a message as a line of JSON. */
+export function lineOf(message: object | null): string {
+  return `${JSON.stringify(message)}\n`;
+}
+
+/** Writes one message. A failure is emitted as an 'error' event of the socket. */
 export function sendMessage(socket: net.Socket, message: ToOwner | FromOwner): void {
-  socket.write(`${JSON.stringify(message)}\n`);
+  socket.write(lineOf(message));
 }
 
 /** Opens a connection to the owner. The caller must handle the event 'error'. */
@@ -106,10 +140,10 @@ export function connectToOwner(
 }
 
 /**
- * Resolves with the next message, or with null if the connection closes or the line is too long or not JSON. Leaves the
- * socket paused, with any bytes after the message still unread.
+ * Resolves with the next message, or with null if the connection closes or the line is too long or no JSON object.
+ * Leaves the socket paused, with any bytes after the message still unread.
  */
-export function nextMessage<Message extends ToOwner | FromOwner>(
+export function nextMessage<Message extends { kind: string }>(
   socket: net.Socket,
   maxBytes = MAX_MESSAGE_BYTES,
 ): Promise<Message | null> {
@@ -136,7 +170,8 @@ export function nextMessage<Message extends ToOwner | FromOwner>(
 
 function parsed(line: Buffer): unknown {
   try {
-    return JSON.parse(line.toString());
+    const message: unknown = JSON.parse(line.toString());
+    return typeof message === 'object' ? message : null;
   } catch {
     // Invalid JSON needs no error response. The caller closes the connection.
     return null;

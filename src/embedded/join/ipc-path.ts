@@ -31,10 +31,12 @@ export interface JournalLocation {
   readonly name: string;
 }
 
+/** Ends the name of a location that only the tools join, because the library needs a master with an AOF. */
+export const TOOLS_ONLY = '.tools';
+
 /**
  * Tries to acquire the ownership lock. Returns null if another owner holds it. The data files have separate locks,
- * which the standalone server and the tools also acquire. Only the library acquires this lock, so its holder always
- * runs an IPC server, or is about to start one.
+ * which the offline tools also acquire. The holder of this lock always runs an IPC server, or is about to start one.
  */
 export function lockOwnership({ dir, name }: JournalLocation): FileLock | null {
   const lock = lockFile(dir, `${name}.owner`);
@@ -52,8 +54,25 @@ export function lockOwnership({ dir, name }: JournalLocation): FileLock | null {
 }
 
 /** Returns the file that a joiner creates to prove that it may write the directory. */
-export function proofPath({ dir }: JournalLocation, nonce: string): string {
+export function proofPath({ dir }: Pick<JournalLocation, 'dir'>, nonce: string): string {
   return join(dir, `.skein-${Buffer.from(nonce, 'hex').toString('hex')}.proof`);
+}
+
+/**
+ * Returns why this process could not load the journal as the next owner, because another OS user has its files.
+ * Otherwise returns null.
+ */
+export function missingPermission({ dir, name }: JournalLocation): string | null {
+  const journal = join(dir, name);
+  try {
+    for (const file of ['', ...fs.readdirSync(journal)])
+      fs.accessSync(join(journal, file), fs.constants.R_OK | fs.constants.W_OK);
+  } catch (error) {
+    if (!isSystemError(error)) throw error;
+    // The start reports any other error. A file may also have gone with a rewrite.
+    if (hasCode(error, 'EACCES')) return `this OS user may not write the files in ${journal}`;
+  }
+  return null;
 }
 
 /** Returns the location whose IPC file is the gateway's socket (gateway-thread.ts). */
@@ -78,6 +97,11 @@ function identityIfKnown(path: string): string | null {
 
 function ipcFileName(name: string): string {
   return `.skein-${crc32(name).toString(16)}.ipc`;
+}
+
+/** Returns the IPC files in `dir`, including those of gateways and of dead owners. Throws system errors. */
+export function ipcFilesIn(dir: string): string[] {
+  return fs.readdirSync(dir).filter((file) => /^\.skein-[0-9a-f]+\.ipc$/.test(file));
 }
 
 async function listenAt(listener: net.Server, path: string): Promise<void> {
@@ -106,9 +130,9 @@ export class IpcPath {
   private identity = '';
   private temporary = '';
 
-  constructor({ dir, name }: JournalLocation) {
+  constructor({ dir, name }: JournalLocation, file = ipcFileName(name)) {
     this.dir = dir;
-    this.file = ipcFileName(name);
+    this.file = file;
     this.path = join(dir, this.file);
     this.fd = IS_WINDOWS ? -1 : fs.openSync(dir, 'r');
   }

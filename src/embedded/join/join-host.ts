@@ -4,13 +4,17 @@
  */
 import net from 'node:net';
 import { type Scheduler, systemScheduler } from '../../../native-free-shm/sync/scheduler.ts';
+import { canPollSockets } from '../../env/descriptors/polled-socket.ts';
+import { fileIdentity } from '../../env/file-lock.ts';
 import { type Files, isPrivateDirectory, systemFiles } from '../../env/files.ts';
 import type { Network, Timer } from '../../env/host.ts';
 import { pause } from '../../env/pauses.ts';
 import { type Random, systemRandom } from '../../env/random.ts';
 import { setInterval } from '../../env/real-time.ts';
 import { reportExit } from '../exit-hooks.ts';
-import { IpcPath, type JournalLocation, lockOwnership } from './ipc-path.ts';
+import { IpcPath, type JournalLocation, lockOwnership, missingPermission } from './ipc-path.ts';
+
+const OWN_NETWORK = '/proc/self/ns/net';
 
 export type IpcFile = Pick<IpcPath, keyof IpcPath>;
 
@@ -28,7 +32,11 @@ export interface JoinHost {
   openIpcFile(location: JournalLocation): IpcFile;
   readonly lockOwnership: typeof lockOwnership;
   readonly isPrivateDirectory: typeof isPrivateDirectory;
+  readonly missingPermission: typeof missingPermission;
   readonly reportExit: typeof reportExit;
+  readonly canPollSockets: typeof canPollSockets;
+  /** Identifies the network namespace. Processes for which it is equal share their loopback addresses. */
+  networkNamespace(): string;
 }
 
 export const systemJoinHost: JoinHost = {
@@ -42,5 +50,8 @@ export const systemJoinHost: JoinHost = {
   openIpcFile: (location) => new IpcPath(location),
   lockOwnership,
   isPrivateDirectory,
+  missingPermission,
   reportExit,
+  canPollSockets,
+  networkNamespace: () => (process.permission?.has('fs.read', OWN_NETWORK) === false ? '?' : fileIdentity(OWN_NETWORK)),
 };

@@ -12,6 +12,8 @@ import { checkSize, type SizeLimits, SMALL_BYTES } from '../db/request-size.ts';
 import { serverClosed, skeinError } from '../errors.ts';
 import { SharedClock } from '../shared-clock.ts';
 import { addOnMethod } from '../thread-server.ts';
+import { DirectLink } from './direct-link.ts';
+import { DIRECT_KINDS } from './ipc-messages.ts';
 import { systemJoinHost } from './join-host.ts';
 import { JoinedTransactions } from './joined-transactions.ts';
 import type { Heartbeat } from './link-data.ts';
@@ -23,7 +25,10 @@ import { OwnerConnection, type OwnerConnectionDeps } from './owner-connection.ts
  */
 const MAX_BEGIN_ATTEMPTS = 30;
 
-/** Sends all requests through the link thread. Throws SKEIN_SERVER_CLOSED after the link thread has stopped. */
+/**
+ * Sends asynchronous requests through the link thread, and synchronous ones directly where the host allows that. Throws
+ * SKEIN_SERVER_CLOSED after the link thread has stopped.
+ */
 export class JoinedRunner implements CommandRunner {
   /** See CommandRunner. */
   epoch = 0;
@@ -32,6 +37,7 @@ export class JoinedRunner implements CommandRunner {
   private ownerId = '';
   private own: AttachedRunner | null = null;
   private readonly link: ServerLink;
+  private readonly directLinks: DirectLink[];
   private readonly lifeline: MessagePort;
   private readonly connection: OwnerConnection;
   private readonly pool: ConnectionPool<OwnerConnection>;
@@ -52,7 +58,9 @@ export class JoinedRunner implements CommandRunner {
     const onTimeout = (connection: OwnerConnection, error: Error) => this.pool.rejectWaitingFor(connection, error);
     const deps: OwnerConnectionDeps = { host, link, heartbeat, sessions: [], onGreeting, onTimeout };
     this.link = link;
-    this.connection = new OwnerConnection(deps);
+    this.directLinks = host.canPollSockets() ? DIRECT_KINDS.map((kind) => new DirectLink(link, kind)) : [];
+    const [forCalls = link, forTransactions = link] = this.directLinks;
+    this.connection = new OwnerConnection({ ...deps, link: forCalls });
     this.pool = new ConnectionPool(() => new OwnerConnection(deps));
     const watchWait = (mayHaveCommitted: boolean): (() => void) => {
       const startTick = heartbeat.ticks;
@@ -61,7 +69,8 @@ export class JoinedRunner implements CommandRunner {
       };
     };
     const checkRequest = (request: Request): void => this.check(request);
-    this.transactions = new JoinedTransactions({ link, checkRequest, watchWait }, this.connection, host.random);
+    const client = { link: forTransactions, checkRequest, watchWait };
+    this.transactions = new JoinedTransactions(client, this.connection, host.random);
   }
 
   /**
@@ -130,6 +139,7 @@ export class JoinedRunner implements CommandRunner {
     this.own?.end();
     this.own = null;
     this.link.end();
+    for (const link of this.directLinks) link.end();
   }
 
   private check(request?: Request): void {

@@ -14,6 +14,7 @@ import { createExitFlag, forwardExit } from '../exit-hooks.ts';
 import type { ServerClock, ServerOptions, SkeinServer } from '../program-api.ts';
 import { urlOf } from '../server-address.ts';
 import { STACK_MB } from '../thread-server.ts';
+import { idleTimeoutOf } from './background/background-option.ts';
 import { ClientSocket } from './client-socket.ts';
 import { THIS_THREAD } from './ipc-messages.ts';
 import type { JournalLocation } from './ipc-path.ts';
@@ -23,7 +24,7 @@ import type { ExplicitSettings } from './shared-settings.ts';
 
 const DEFAULT_TIMEOUT_MS = 5000;
 
-/** Joins the owner, or takes over if the owner has just exited. Rejects like createServer. */
+/** Joins the owner. If there is none, takes over or starts the background process. Rejects like createServer. */
 export async function joinOwner(
   location: JournalLocation,
   settings: ExplicitSettings,
@@ -54,7 +55,7 @@ export function warnOfOption(text: string): void {
 function ownerOnlyError(what: string, advice = ''): Error {
   return skeinError(
     'SKEIN_INVALID_STATE',
-    `${what} works only in the process that opened the directory first${advice}`,
+    `${what} works only in the process that opened the directory first, without background${advice}`,
   );
 }
 
@@ -76,7 +77,6 @@ class JoinedServer implements SkeinServer {
   readonly clock = SYSTEM_CLOCK;
   private readonly thread: Worker;
   private readonly runner: JoinedRunner;
-  private readonly hasFixedPort: boolean;
   private joined!: Extract<FromLink, { kind: 'joined' }>;
   private readonly clients = new Set<ClientSocket>();
   /** Set when the link thread exits. Resolves when all `clients` have closed. */
@@ -90,16 +90,21 @@ class JoinedServer implements SkeinServer {
   constructor(
     location: JournalLocation,
     settings: ExplicitSettings,
-    { log, port, ownerTimeout }: ServerOptions,
+    { log, port, ownerTimeout, background }: ServerOptions,
     thread: string,
   ) {
     const timeoutMs = ownerTimeout ?? DEFAULT_TIMEOUT_MS;
     const heartbeat = new Heartbeat(timeoutMs);
     const memory = { control: createControl(), slot: createSlot(0) };
     const { port1, port2: lifeline } = new MessageChannel();
-    this.hasFixedPort = settings.some(([name]) => name === 'port');
-    const portWish = this.hasFixedPort ? 'fixed' : port === false ? 'none' : port === undefined ? 'default' : 'free';
-    const wishes = { portWish, wantsLog: log !== undefined, timeoutMs } as const;
+    const hasFixedPort = settings.some(([name]) => name === 'port');
+    const portWish = hasFixedPort ? 'fixed' : port === false ? 'none' : port === undefined ? 'default' : 'free';
+    const wishes = {
+      portWish,
+      wantsLog: log !== undefined,
+      timeoutMs,
+      idleTimeoutMs: idleTimeoutOf(background),
+    } as const;
     const data: LinkData = {
       ...memory,
       ...wishes,
@@ -142,11 +147,7 @@ class JoinedServer implements SkeinServer {
 
   private onMessage(message: FromLink, log: ServerOptions['log']): void {
     if (message.kind === 'log') log?.(message.line);
-    else if (message.kind === 'warning') warnOfOption(message.text);
-    else if (message.kind === 'refused')
-      process.emitWarning(`Calls will fail until another process owns the directory. ${message.text}`, {
-        code: 'SKEIN_OWNER_TIMEOUT',
-      });
+    else if (message.kind === 'warning') process.emitWarning(message.text, { code: message.code });
     else if (message.kind === 'joined') {
       this.joined = message;
       this.runner.limits = message.welcome.limits;
@@ -158,11 +159,11 @@ class JoinedServer implements SkeinServer {
   }
 
   get host(): string {
-    return this.hasFixedPort ? this.joined.welcome.host : '127.0.0.1';
+    return this.joined.host;
   }
 
   get port(): number {
-    return this.hasFixedPort ? this.joined.welcome.port : this.joined.port;
+    return this.joined.port;
   }
 
   get password(): string {

@@ -1,7 +1,7 @@
 /** The shared memory and messages between a joined application and its link thread. */
 import type { MessagePort } from 'node:worker_threads';
 import type { SlotMemory } from '../attach/link-memory.ts';
-import { type CodedError, type SentError, skeinError } from '../errors.ts';
+import { type CodedError, type ErrorCode, type SentError, skeinError } from '../errors.ts';
 import type { ExitRequest } from '../exit-hooks.ts';
 import type { Endpoint, Welcome } from './ipc-messages.ts';
 import type { JournalLocation } from './ipc-path.ts';
@@ -14,11 +14,13 @@ export interface LinkData {
   /** THIS_THREAD of the application's thread. */
   readonly thread: string;
   /**
-   * The option `port`. With 'free' the thread opens a free port, and forwards its clients to the owner. With 'default'
-   * it does so unless the application has closed the server's port.
+   * The option `port`. With 'free' the process gets a URL in any case (url-port.ts), and with 'default' unless the
+   * application has closed the server's port.
    */
   readonly portWish: 'none' | 'fixed' | 'free' | 'default';
   readonly wantsLog: boolean;
+  /** Set with the option `background`: how long its process stays after the last joiner has left. */
+  readonly idleTimeoutMs?: number;
   /** The CONTROL words and the rings, in the same layout as between an attached thread and its server. */
   readonly control: SharedArrayBuffer;
   readonly slot: SlotMemory;
@@ -36,14 +38,12 @@ export interface LinkData {
 export type ToLink = 'close' | ExitRequest;
 
 /**
- * Messages from the link thread to the application. `port` is the local TCP port that forwards clients to the owner, or
- * 0.
+ * Messages from the link thread to the application. `host` and `port` are those of `server.url`.
  */
 export type FromLink =
-  | { kind: 'joined'; endpoint: Endpoint; welcome: Welcome; port: number }
+  | { kind: 'joined'; endpoint: Endpoint; welcome: Welcome; host: string; port: number }
   | { kind: 'log'; line: string }
-  | { kind: 'refused'; text: string }
-  | { kind: 'warning'; text: string }
+  | { kind: 'warning'; code: ErrorCode | 'SKEIN_OPTION_NOT_APPLIED'; text: string }
   | ({ kind: 'ended' } & SentError);
 
 export const TICK_MS = 500;
@@ -90,8 +90,8 @@ export class Heartbeat {
   /** Creates the error for a timed-out call. `mayHaveRun` is true if a write was sent and has not been answered. */
   timeoutError(mayHaveRun: boolean): CodedError {
     const text =
-      `The process that owns the directory has not responded for ${this.timeoutMs} ms. It is suspended, or its ` +
-      'event loop is blocked. Set ownThread in all processes, or increase ownerTimeout';
+      `The process that owns the directory has not responded for ${this.timeoutMs} ms. It has exited or is ` +
+      'suspended, or its event loop is blocked. Set background or ownThread in all processes, or increase ownerTimeout';
     if (mayHaveRun) return skeinError('SKEIN_OUTCOME_UNKNOWN', `The call may have run, or may still run. ${text}`);
     return skeinError('SKEIN_OWNER_TIMEOUT', `No data was changed. ${text}`);
   }

@@ -1,28 +1,24 @@
 /**
- * The link thread of a joined process. It maintains a connection to the owner, and relays the application's channels.
- * When the owner exits, the link threads compete for the ownership lock. The winner runs the server on its link thread,
- * because the application's thread may be blocked in a synchronous call. It then joins that server like any other
- * owner.
- *
- * The server code is imported only for a takeover, so that this thread starts quickly and uses little memory.
+ * The link thread of a joined process. It maintains a connection to the owner, and serves the application's channels.
+ * When the owner exits, the link threads compete for the ownership lock. The winner starts a background process, or
+ * runs the server on its link thread, because the application's thread may be blocked in a synchronous call. It then
+ * joins that server like any other owner.
  */
 
 import type net from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
-import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { SKEIN_VERSION } from '../../config/version.ts';
 import type { FileLock } from '../../env/file-lock.ts';
 import { hasCode, OPEN, removeQuietly } from '../../env/files.ts';
-import { type Channel, Channels } from '../attach/channels.ts';
-import { bellOf, CONTROL, markClosed } from '../attach/link-memory.ts';
-import { endMessage, isControlMessage } from '../attach/transaction-messages.ts';
+import { CONTROL, markClosed } from '../attach/link-memory.ts';
 import type { EmbeddedServer } from '../embedded-server.ts';
 import { errorToSend, skeinError } from '../errors.ts';
 import { exitThread } from '../exit-hooks.ts';
-import { relayChannel } from './channel-socket.ts';
-import { ForwardingPort } from './forwarding-port.ts';
+import { isNewer } from './background/background-option.ts';
+import { BackgroundExit, startBackground } from './background/start-background.ts';
+import { ChannelRoutes } from './channel-routes.ts';
 import {
-  connectToOwner,
   type Endpoint,
   type FromOwner,
   MAX_CHANGES_BYTES,
@@ -32,10 +28,12 @@ import {
   sendMessage,
   type Welcome,
 } from './ipc-messages.ts';
-import { gatewayLocation, proofPath } from './ipc-path.ts';
+import { proofPath } from './ipc-path.ts';
 import { type IpcFile, type JoinHost, systemJoinHost } from './join-host.ts';
 import { type FromLink, Heartbeat, type LinkData, TICK_MS, type ToLink } from './link-data.ts';
+import { type Inheritance, startNextOwner } from './next-owner.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
+import { UrlPort } from './url-port.ts';
 
 /** The delay between attempts to join. Every JOINS_PER_LOCK attempts, the thread also tries to acquire the lock. */
 const RETRY_MS = 20;
@@ -45,11 +43,12 @@ const JOINS_PER_LOCK = 10;
  * compete afterwards, because the successor may also have exited.
  */
 const SUCCESSOR_HEAD_START = 50;
-/**
- * The delays before retrying a failed server start. The operating system may need some time to release the other locks
- * and the port of a killed owner.
- */
-const START_PAUSES_MS = [100, 1000];
+/** How often a process replaces an older background server, which its older joiners may start again. */
+const MAX_REPLACEMENTS = 3;
+/** How many background processes in a row may be killed before they have loaded the data. */
+const MAX_BACKGROUND_EXITS = 5;
+
+type Warning = Extract<FromLink, { kind: 'warning' }>;
 
 /**
  * Runs on the link thread until the application closes it, or until it can neither join an owner nor start the server.
@@ -60,16 +59,16 @@ export class LinkThread {
   private readonly data: LinkData;
   private readonly heartbeat: Heartbeat;
   private readonly ipcPath: IpcFile;
-  private gateway: IpcFile | null = null;
-  private readonly channels: Channels;
+  private readonly routes: ChannelRoutes;
+  private readonly url: UrlPort;
   /** The settings with which this thread starts the server if it takes over. */
   private settings: ExplicitSettings;
   /** The changes of the last owner that admitted this process, with which this thread also starts the server. */
   private previous: Proved['previous'];
+  /** The last welcome, or null before the first. */
+  private welcome: Welcome | null = null;
   /** False once `settings` may have come from a less privileged owner. */
   private trustsOwners = true;
-  private readonly forwardingPort = new ForwardingPort((run) => this.withOwner(run));
-  private port = 0;
   /** The `join` connection to the owner. `mayPing` is true if the next tick should send a ping on it. */
   private control: net.Socket | null = null;
   private mayPing = false;
@@ -77,7 +76,14 @@ export class LinkThread {
   /** The current owner's endpoint, or null while no owner has admitted this process. */
   private endpoint: Endpoint | null = null;
   private readonly waiting = new Set<(endpoint: Endpoint) => void>();
-  private isSuccessor = false;
+  /** True once the application has been told that it has joined. */
+  private hasJoined = false;
+  /** True if the last owner has announced its exit. */
+  private hasOwnerLeft = false;
+  /** The token of the background server that this process has asked to close. */
+  private replacedToken = '';
+  private replacements = 0;
+  private backgroundExits = 0;
   private lock: FileLock | null = null;
   private server: Promise<EmbeddedServer> | null = null;
   private isLoading = false;
@@ -90,12 +96,14 @@ export class LinkThread {
     this.settings = data.settings;
     this.heartbeat = new Heartbeat(data.timeoutMs, data.heartbeat);
     this.ipcPath = host.openIpcFile(data.location);
-    const { requests: input, replies: output } = data.slot;
-    this.channels = new Channels({ input, output, bell: bellOf(data.slot), accept: (one) => this.accept(one) });
-  }
-
-  private get hasJoined(): boolean {
-    return this.previous !== undefined;
+    this.url = new UrlPort(data.portWish, host.networkNamespace(), (run) => this.withOwner(run));
+    this.routes = new ChannelRoutes(data, host, {
+      withOwner: (run, silentToken) => this.withOwner(run, silentToken),
+      forget: (endpoint) => this.endpoint === endpoint && this.control!.destroy(),
+      pollsSockets: () => this.welcome!.pollsSockets,
+      isOwn: () => this.lock !== null,
+      fail: (error) => void this.end(error),
+    });
   }
 
   /**
@@ -108,11 +116,12 @@ export class LinkThread {
     program.on('message', (message: ToLink) => (message === 'close' ? this.end(null) : exitThread()));
     // Discard the application's liveness probes, which would otherwise accumulate in the port's queue.
     data.lifeline.on('message', () => {});
-    new Doorbell(new Int32Array(data.control), CONTROL.doorbell).listen(() => this.channels.poll(), host.scheduler);
+    const doorbell = new Doorbell(new Int32Array(data.control), CONTROL.doorbell);
+    doorbell.listen(() => this.routes.channels.poll(), host.scheduler);
     host.every(TICK_MS, () => this.tick());
     try {
-      // Start at attempt 1, which skips the lock, because the application's thread has just failed to acquire it.
-      for (let attempt = 1; !this.isEnding; attempt++) {
+      // Try to join first. Without `background`, the application's thread has just failed to acquire the lock.
+      for (let attempt = data.idleTimeoutMs === undefined ? 1 : -1; !this.isEnding; attempt++) {
         if (attempt < 0) this.heartbeat.recordActivity();
         else if (attempt % JOINS_PER_LOCK === 0 && this.lock === null) await this.tryToOwn();
         if (await this.joinAndMonitorOwner()) attempt = this.isSuccessor ? -1 : -1 - SUCCESSOR_HEAD_START;
@@ -123,6 +132,11 @@ export class LinkThread {
     }
   }
 
+  private get isSuccessor(): boolean {
+    const { token, isSuccessor, owner } = this.welcome!;
+    return isSuccessor || token === this.replacedToken || owner === 'program';
+  }
+
   private tick(): void {
     const { heartbeat } = this;
     heartbeat.tick();
@@ -130,6 +144,7 @@ export class LinkThread {
     if (!this.hasJoined && heartbeat.isOverdue(0)) void this.end(heartbeat.timeoutError(false));
     if (this.mayPing) sendMessage(this.control!, { kind: 'ping' });
     this.mayPing = false;
+    this.url.adoptOrphan().catch((error) => this.end(error));
   }
 
   /**
@@ -139,7 +154,7 @@ export class LinkThread {
   private async end(failure: unknown): Promise<void> {
     if (this.isEnding) return;
     this.isEnding = true;
-    const delivering = this.forwardingPort.close();
+    const delivering = this.url.close();
     const closing = this.server?.then((server) => server.close());
     const error = await Promise.resolve(closing).then(
       () => failure,
@@ -147,7 +162,7 @@ export class LinkThread {
     );
     this.lock?.release();
     this.ipcPath.close();
-    this.gateway?.close();
+    this.routes.close();
     markClosed(new Int32Array(this.data.control));
     await delivering;
     this.notifyProgram({ kind: 'ended', ...errorToSend(error) });
@@ -157,28 +172,39 @@ export class LinkThread {
     this.program.postMessage(message);
   }
 
-  // ---- finding the owner
+  private warn(code: Warning['code'], text: string): void {
+    this.notifyProgram({ kind: 'warning', code, text: `${this.data.location.dir}: ${text}` });
+  }
+
+  // ---- taking over
 
   private async tryToOwn(): Promise<void> {
-    const { location } = this.data;
+    const { location, idleTimeoutMs } = this.data;
     const { settings, previous } = this;
+    // A takeover would keep the program from starting again.
+    if (this.welcome?.owner === 'program') return;
+    const obstacle = this.welcome === null ? null : this.host.missingPermission(location);
+    if (obstacle !== null) return this.onRefusal(`${location.dir}: ${obstacle}`);
     const start = this.trustsOwners ? { settings, previous, warnings: [] } : await this.inheritFromUntrusted();
     if ('refusal' in start) return this.onRefusal(`${location.dir}: ${start.refusal}`);
-    this.lock = this.isEnding ? null : this.host.lockOwnership(location);
-    if (this.lock === null) return;
+    const lock = this.isEnding ? null : this.host.lockOwnership(location);
+    if (lock === null) return;
     this.settings = start.settings;
     this.previous = start.previous;
-    for (const text of start.warnings) this.notifyProgram({ kind: 'warning', text: `${location.dir}: ${text}` });
+    for (const text of start.warnings) this.warn('SKEIN_OPTION_NOT_APPLIED', text);
+    if (this.welcome?.owner === 'background' && !this.hasOwnerLeft)
+      this.warn('SKEIN_SERVER_FAILED', 'its background server was killed or has failed, and is started again');
+    const inheritance: Inheritance = {
+      location,
+      inherited: this.settings,
+      changes: this.previous?.changes,
+      isPortClosed: this.data.portWish === 'none',
+      preferredPort: this.url.inherited || (this.welcome?.owner === 'background' ? this.welcome.port : 0),
+    };
     this.isLoading = true;
-    const server = await (this.server = this.startServer());
+    if (idleTimeoutMs === undefined) await this.runServer(lock, inheritance);
+    else await this.startBackground(lock, inheritance, idleTimeoutMs);
     this.isLoading = false;
-    if (this.isEnding) return;
-    server.closed.then(
-      () => this.end(null),
-      (error: unknown) => this.end(error),
-    );
-    const program = server.attachedThreads.admitProgram();
-    this.data.lifeline.postMessage(program, [program.lifeline]);
   }
 
   private async inheritFromUntrusted() {
@@ -195,21 +221,32 @@ export class LinkThread {
     return { settings: named.settings, previous, warnings: [...named.warnings, ...changed.warnings] };
   }
 
-  private async startServer(): Promise<EmbeddedServer> {
-    const { startInThisThread } = await import('../embedded-server.ts');
-    const { location, wantsLog, portWish } = this.data;
-    const log = wantsLog ? (line: string) => this.notifyProgram({ kind: 'log', line }) : undefined;
-    const own = {
-      location,
-      inherited: this.settings,
-      changes: this.previous?.changes,
-      isPortClosed: portWish === 'none',
-    };
-    const start = () => startInThisThread({ dir: location.dir, port: false, log }, own);
-    let starting = start();
-    for (const ms of START_PAUSES_MS) starting = starting.catch(() => this.host.pause(ms).then(start));
-    return starting;
+  private get log(): ((line: string) => void) | undefined {
+    return this.data.wantsLog ? (line) => this.notifyProgram({ kind: 'log', line }) : undefined;
   }
+
+  private async runServer(lock: FileLock, inheritance: Inheritance): Promise<void> {
+    this.lock = lock;
+    const server = await (this.server = startNextOwner(inheritance, { log: this.log, pause: this.host.pause }));
+    if (this.isEnding) return;
+    server.closed.then(
+      () => this.end(null),
+      (error: unknown) => this.end(error),
+    );
+    const program = server.attachedThreads.admitProgram();
+    this.data.lifeline.postMessage(program, [program.lifeline]);
+  }
+
+  private async startBackground(lock: FileLock, inheritance: Inheritance, idleTimeoutMs: number): Promise<void> {
+    try {
+      await startBackground({ kind: 'start', inheritance, idleTimeoutMs }, lock, this.log);
+      this.backgroundExits = 0;
+    } catch (error) {
+      if (!(error instanceof BackgroundExit) || ++this.backgroundExits === MAX_BACKGROUND_EXITS) throw error;
+    }
+  }
+
+  // ---- following the owner
 
   /**
    * Joins the owner and stays connected. Resolves with true when the owner has disconnected, or with false if this
@@ -231,6 +268,7 @@ export class LinkThread {
     const wasWelcome = this.endpoint !== null;
     this.endpoint = null;
     this.mayPing = false;
+    this.url.onOwnerLost();
     if (message?.kind === 'refusal') refusal = message.text;
     if (refusal !== null) await this.onRefusal(`${this.data.location.dir} cannot be opened: ${refusal}`);
     return wasWelcome;
@@ -241,13 +279,14 @@ export class LinkThread {
    * connection closes.
    */
   private async handleOwnerMessages(socket: net.Socket, address: string, nonce: string): Promise<FromOwner | null> {
-    const { location, thread } = this.data;
+    const { location, thread, idleTimeoutMs, wantsLog } = this.data;
     const { files } = this.host;
     const proof = proofPath(location, nonce);
     // Create the file exclusively, because the owner has chosen its name and may have put a symbolic link there.
     files.close(files.open(proof, OPEN.create));
-    const startedMs = this.lock === null ? this.host.startedMs() : 0;
-    sendMessage(socket, { kind: 'proved', thread, settings: this.settings, previous: this.previous, startedMs });
+    const canSucceed = this.lock === null && this.host.missingPermission(location) === null;
+    const wishes = { startedMs: canSucceed ? this.host.startedMs() : 0, idleTimeoutMs, wantsLog };
+    sendMessage(socket, { kind: 'proved', thread, settings: this.settings, previous: this.previous, ...wishes });
     for (;;) {
       this.mayPing = true;
       const message = await nextMessage<FromOwner>(socket, MAX_CHANGES_BYTES);
@@ -256,31 +295,44 @@ export class LinkThread {
       if (message === null || message.kind === 'refusal') return message;
       this.heartbeat.recordActivity();
       if (message.kind === 'welcome') await this.onWelcome(this.endpoint ?? { address, token: message.token }, message);
-      else if (message.kind === 'warning')
-        this.notifyProgram({ kind: 'warning', text: `${location.dir}: ${message.text}` });
+      else if (message.kind === 'warning') this.warn('SKEIN_OPTION_NOT_APPLIED', message.text);
+      else if (message.kind === 'log') this.log?.(message.text);
+      else if (message.kind === 'leaving') this.hasOwnerLeft = true;
     }
   }
 
   private async onWelcome(endpoint: Endpoint, welcome: Welcome): Promise<void> {
-    await this.updatePort(welcome);
+    const { url, data, host } = this;
+    if (!this.isEnding) await url.update(welcome);
+    if (this.endpoint === null) this.hasOwnerLeft = false;
     this.endpoint = endpoint;
-    this.settings = welcome.settings;
-    this.trustsOwners &&= this.host.isPrivateDirectory(this.data.location.dir);
-    this.isSuccessor = welcome.isSuccessor;
-    this.previous = { token: welcome.token, changes: welcome.changes };
-    this.notifyProgram({ kind: 'joined', endpoint, welcome, port: this.port });
+    this.welcome = welcome;
+    this.trustsOwners &&= host.isPrivateDirectory(data.location.dir);
+    // The program's configuration is nothing for a later owner.
+    if (welcome.owner !== 'program') this.settings = welcome.settings;
+    this.previous = welcome.owner === 'program' ? undefined : { token: welcome.token, changes: welcome.changes };
+    const obstacle = this.hasJoined || welcome.owner === 'program' ? null : host.missingPermission(data.location);
+    if (obstacle !== null)
+      this.warn('SKEIN_OWNER_TIMEOUT', `calls will fail when its owner exits, because ${obstacle}`);
+    else if (this.replaces(welcome)) return;
+    this.hasJoined = true;
+    this.notifyProgram({ kind: 'joined', endpoint, welcome, host: url.host, port: url.port });
     for (const run of this.waiting) run(endpoint);
     this.waiting.clear();
   }
 
-  /** Opens or closes the forwarding port. See `LinkData.portWish`. */
-  private async updatePort({ changes }: Welcome): Promise<void> {
-    const { portWish } = this.data;
-    const isClosed = changes.settings.some(([name, value]) => name === 'port' && value === 0);
-    const forwards = !this.isEnding && (portWish === 'free' || (portWish === 'default' && !isClosed));
-    if (forwards === (this.port !== 0)) return;
-    if (!forwards) this.forwardingPort.stopListening();
-    this.port = forwards ? await this.forwardingPort.listen() : 0;
+  /**
+   * Asks an older background server to close, before the application gets to use it. Returns true if this process
+   * waits for that.
+   */
+  private replaces({ owner, version, token }: Welcome): boolean {
+    if (token === this.replacedToken) return true;
+    const mayReplace = !this.hasJoined && this.data.idleTimeoutMs !== undefined && this.replacements < MAX_REPLACEMENTS;
+    if (!mayReplace || owner !== 'background' || !isNewer(SKEIN_VERSION, version)) return false;
+    this.replacements++;
+    this.replacedToken = token;
+    sendMessage(this.control!, { kind: 'replace' });
+    return true;
   }
 
   /**
@@ -290,73 +342,18 @@ export class LinkThread {
    */
   private async onRefusal(text: string): Promise<void> {
     if (!this.hasJoined) throw skeinError('SKEIN_START_FAILED', text);
-    if (text !== this.lastRefusal) this.notifyProgram({ kind: 'refused', text });
+    const warning = `Calls will fail until another process owns the directory. ${text}`;
+    if (text !== this.lastRefusal) this.notifyProgram({ kind: 'warning', code: 'SKEIN_OWNER_TIMEOUT', text: warning });
     this.lastRefusal = text;
     await this.host.pause(TICK_MS);
   }
 
-  // ---- relaying
-
-  /** Calls `run` as soon as an owner has admitted this process. Returns a function that cancels the call. */
-  private withOwner(run: (endpoint: Endpoint) => void): () => void {
-    if (this.endpoint === null) this.waiting.add(run);
+  /** See OwnerDirectory. */
+  private withOwner(run: (endpoint: Endpoint) => void, silentToken = ''): () => void {
+    const isSilent = this.endpoint?.token === silentToken;
+    if (isSilent) this.control!.destroy();
+    if (this.endpoint === null || isSilent) this.waiting.add(run);
     else run(this.endpoint);
     return () => this.waiting.delete(run);
-  }
-
-  /**
-   * Connects a new channel to the owner. The channel's first bytes are either CONNECT, for a `db` connection, or the
-   * BEGIN of a transaction. No more bytes follow until the owner has responded.
-   */
-  private accept(channel: Channel): void {
-    let open = (endpoint: Endpoint): void => this.join(channel, endpoint);
-    const onBytes = (buf: Buffer, start: number, end: number): void => {
-      const begin = isControlMessage(buf, start) ? copyOf(buf, start, end) : null;
-      if (begin !== null)
-        open = (endpoint) => void this.joinGateway(channel, endpoint, begin).catch((e) => this.end(e));
-      this.withOwner(open);
-    };
-    channel.listener = { onBytes, onSent() {}, onClosed: () => this.waiting.delete(open) };
-  }
-
-  private join(channel: Channel, endpoint: Endpoint): void {
-    const socket = connectToOwner(this.host, endpoint, 'db');
-    socket.on('close', () => {
-      if (socket.bytesRead === 0 && channel.listener !== null) this.forgetOwner(endpoint);
-    });
-    relayChannel(this.channels, channel, socket);
-  }
-
-  /** Asks the owner to start its gateway, and relays the channel there. */
-  private async joinGateway(channel: Channel, endpoint: Endpoint, begin: Buffer): Promise<void> {
-    const { channels } = this;
-    // If this thread runs the server, it blocks during a transaction and cannot also relay it. Close the channel, so
-    // that the application retries as an attached thread.
-    if (this.lock !== null) return channels.close(channel);
-    const request = connectToOwner(this.host, endpoint, 'transactions').on('error', () => {});
-    const answer = await nextMessage<FromOwner>(request);
-    request.destroy();
-    if (answer?.kind === 'gateway') this.gateway ??= this.host.openIpcFile(gatewayLocation(this.data.location));
-    const found = answer?.kind === 'gateway' ? this.gateway!.find() : null;
-    if (found !== null && channel.listener !== null) {
-      const socket = connectToOwner(this.host, { ...endpoint, address: found.address }, 'transactions');
-      socket.write(begin);
-      return relayChannel(channels, channel, socket);
-    }
-    if (answer === null) this.forgetOwner(endpoint);
-    if (answer?.kind === 'refusal') {
-      const error = `-ERR The owner of the directory cannot serve transactions: ${answer.text.split('\n', 1)[0]}\r\n`;
-      const message = endMessage(Buffer.from(error));
-      channels.send(channel, message, 0, message.length);
-    }
-    channels.close(channel);
-  }
-
-  /**
-   * Closes the `join` connection so that the owner is looked up again. Called when a connection got no response,
-   * because the owner has exited or been replaced.
-   */
-  private forgetOwner(endpoint: Endpoint): void {
-    if (this.endpoint === endpoint) this.control!.destroy();
   }
 }

@@ -74,7 +74,7 @@ export async function openDirectory(
   const settings = explicitSettings(loaded);
   let opened = find();
   if (opened === undefined) {
-    const lock = lockOwnership(location);
+    const lock = options.background ? null : lockOwnership(location);
     const server = lock === null ? joinOwner(location, settings, options) : startOwner();
     const all = registryOf(lock !== null && options.ownThread !== true ? 'thread' : 'realm');
     const release = (): void => {
@@ -111,6 +111,8 @@ function checkLaterOpener({ dir }: JournalLocation, first: Opened, options: Serv
     throw refusal('its server follows the fake timers of another realm, such as another test file');
   if (options.ownThread === true && first.options.ownThread !== true)
     warnOfOption(`${dir}: this thread has it open without ownThread, and the server stays in this thread`);
+  if (options.background && !first.options.background)
+    warnOfOption(`${dir}: this thread has it open without background, which therefore has no effect`);
   if (options.port !== false && !options.port && first.options.port === false)
     warnOfOption(`${dir}: this thread has it open with port: false, and the server gets no free port`);
 }

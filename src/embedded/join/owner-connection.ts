@@ -8,7 +8,7 @@ import Denque from 'denque';
 import type { Timer } from '../../env/host.ts';
 import { LF } from '../../resp/ascii.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
-import type { ServerLink } from '../attach/server-link.ts';
+import type { BlockingLink } from '../attach/server-link.ts';
 import { abortable } from '../db/abortable.ts';
 import type { PushReceiver } from '../db/command-runner.ts';
 import type { PooledConnection } from '../db/connection-pool.ts';
@@ -26,7 +26,7 @@ const MAX_BATCH_BYTES = 64 * 1024;
 
 export interface OwnerConnectionDeps {
   readonly host: JoinHost;
-  readonly link: ServerLink;
+  readonly link: BlockingLink;
   readonly heartbeat: Heartbeat;
   /**
    * The CLIENT ONCE sessions of closed connections. They are reused, because each session occupies a key for an hour.
@@ -98,7 +98,7 @@ export class OwnerConnection implements PooledConnection {
     };
     // Poll first, to detect an owner that has exited since the last call. A request that is never sent to that owner
     // cannot have an unknown outcome.
-    link.channels.poll();
+    link.poll();
     this.add({
       request: outgoingOf(request),
       wantsBuffers: request.wantsBuffers,
@@ -239,7 +239,7 @@ export class OwnerConnection implements PooledConnection {
     if (this.batch === null || !heartbeat.isOverdue(this.batch.startTick)) return;
     // Poll before failing, because the reply may have arrived while this thread was busy.
     const { batch } = this;
-    link.channels.poll();
+    link.poll();
     if (this.batch !== batch) return;
     const error = heartbeat.timeoutError(this.sender.mayHaveRun);
     const unsentError = heartbeat.timeoutError(false);

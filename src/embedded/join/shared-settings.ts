@@ -79,7 +79,10 @@ export function inheritFromUntrusted(
  * Returns the explicit settings to share, omitting per-process values: the path of `dir`, and `port` 0 (a free port). A
  * password file setting is replaced by the password that was read, because the file's content may change.
  */
-export function explicitSettings({ values, mentioned }: LoadedSettings): ExplicitSettings {
+export function explicitSettings({
+  values,
+  mentioned,
+}: Pick<LoadedSettings, 'values' | 'mentioned'>): ExplicitSettings {
   return [...mentioned].flatMap((name) => {
     const secret = settingByName(name)!.fileOf as SettingName | undefined;
     if (name === 'dir' || (name === 'port' && values.get(name) === 0)) return [];
@@ -107,7 +110,7 @@ export class SharedSettings {
   private lastAdoption: Promise<unknown> = Promise.resolve();
   private readonly trustsOpeners: () => boolean;
 
-  constructor(loaded: LoadedSettings, trustsOpeners: () => boolean) {
+  constructor(loaded: Pick<LoadedSettings, 'values' | 'mentioned'>, trustsOpeners: () => boolean) {
     this.trustsOpeners = trustsOpeners;
     this.configured = new Map(loaded.values);
     this.named = new Map(explicitSettings(loaded));

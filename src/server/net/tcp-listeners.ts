@@ -110,10 +110,15 @@ export class TcpListeners {
     return (this.last = this.last.then(() => this.publishNodes()));
   }
 
-  /** Listens on an ephemeral port, and stores it as the setting `port`. Call it before `applySettings`. */
-  async openFreePort(): Promise<void> {
+  /**
+   * Listens on an ephemeral port, if possible on `preferred`, and stores it as the setting `port`. Call it before
+   * `applySettings`.
+   */
+  async openFreePort(preferred = 0): Promise<void> {
     const bind = this.deps.settings.text('bind');
-    const servers = await this.listenOnFreePort(bind);
+    const servers = await (preferred === 0
+      ? this.listenOnFreePort(bind)
+      : this.listenWithNodes({ port: preferred, bind }, 'tcp').catch(() => this.listenOnFreePort(bind)));
     const { port } = servers[0].address() as net.AddressInfo;
     this.open[0] = { endpoint: { port, bind }, servers };
     this.deps.settings.change(() => new Map([['port', port]]));

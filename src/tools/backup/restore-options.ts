@@ -156,7 +156,7 @@ function actionOf(kind: Action['kind'], values: Values, files: DataFiles, env: N
   if (kind === 'dir') return { kind, files };
   if (kind === 'history') return { kind, key: toByteString(values.history!), db };
   if (values.match === undefined) throw new UsageError("Choose the keys with --match. For all keys, use --match '*'.");
-  const { password, tls } = connectionOf({ ...values, host: '', port: '1', socket: '' }, env);
+  const { password, tls } = connectionOf({ ...values, host: '', port: '1', socket: '', dir: undefined }, env);
   const target = endpointOf('into', values.into, fromByteString(password), { ...tls, checksHost: true });
   if (tls !== null && target.tls === null) throw new UsageError('With TLS options, --into must begin with rediss://.');
   const keys = {

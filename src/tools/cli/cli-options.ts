@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { toByteString } from '../../config/settings-words.ts';
 import { passwordIn } from '../../config/typed-files.ts';
-import { leadingInteger, portNumber, systemReason, UsageError, unquoted } from './option-values.ts';
+import { checkDirectory, leadingInteger, portNumber, systemReason, UsageError, unquoted } from './option-values.ts';
 import type { Delimiters, OutputFormat } from './reply-formats.ts';
 import { parseServerUri } from './server-uri.ts';
 
@@ -28,6 +28,8 @@ export interface CliOptions {
   host: string;
   port: number;
   socket: string;
+  /** True if `socket` names the server's data directory, which needs no login. */
+  isDirectory?: boolean;
   user: string;
   /** The password, or null if no AUTH is sent. */
   password: string | null;
@@ -121,6 +123,7 @@ const WITH_VALUE: Readonly<Record<string, Apply>> = {
   '-h': (options, value) => (options.host = value),
   '-p': (options, value) => (options.port = portNumber(value)),
   '-s': (options, value) => (options.socket = value),
+  '--dir': (options, value) => Object.assign(options, { socket: value, isDirectory: true }),
   '-a': password,
   '--pass': password,
   '--user': (options, value) => (options.user = toByteString(value)),
@@ -162,6 +165,8 @@ const WITH_VALUE: Readonly<Record<string, Apply>> = {
   '--tls-ciphers': tls('ciphers'),
   '--tls-ciphersuites': tls('ciphersuites'),
 };
+
+const NOT_WITH_DIR = ['-h', '-p', '-s', '-u', '-a', '--pass', '--askpass', '--user', '--tls', '--cluster'];
 
 /** Parses the command line. `args` are the arguments after `cli`. Throws UsageError. */
 export function parseCliOptions(args: readonly string[], { env, isTerminal }: Surroundings): CliOptions {
@@ -219,7 +224,12 @@ export function parseCliOptions(args: readonly string[], { env, isTerminal }: Su
     options.quotedInput ? unquoted(word, 'Invalid quoted string') : toByteString(word),
   );
   options.showsPassword = options.password !== null && !given.has('--no-auth-warning');
-  options.password ??= passwordOf(env);
+  if (options.isDirectory)
+    checkDirectory(
+      options.socket,
+      NOT_WITH_DIR.find((name) => given.has(name)),
+    );
+  else options.password ??= passwordOf(env);
   return options;
 }
 

@@ -5,6 +5,7 @@ Type "help" at the prompt for help on commands.
 
 -h <host> -p <port>   Server host and port (default: 127.0.0.1 and 6379)
 -s <path>             Unix socket of the server
+--dir <directory>     The server's data directory, even if no server runs
 -u <uri>              redis://user:password@host:port/db, rediss:// for TLS
 --user <name>         ACL user. The password is read from REDISCLI_AUTH, or
                       from the file named by SKEIN_AUTH_FILE, unless you use:

@@ -59,3 +59,9 @@ export function isYes(option: string, text = 'no'): boolean {
   if (!/^(yes|no)$/i.test(text)) throw new UsageError(`--${option} takes yes or no.`);
   return text.toLowerCase() === 'yes';
 }
+
+/** Throws UsageError if the value of --dir is empty, or if the option `other` is given too. */
+export function checkDirectory(dir: string, other: string | undefined): void {
+  if (dir === '') throw new UsageError('--dir needs a directory.');
+  if (other !== undefined) throw new UsageError(`${other} cannot be used with --dir, which needs no address or login.`);
+}

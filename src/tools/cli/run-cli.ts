@@ -39,12 +39,26 @@ export async function runCli(args: readonly string[]): Promise<number> {
       terminal.warn(
         "Warning: Using a password with '-a' or '-u' option on the command line interface may not be safe.",
       );
-    return await runMode(options);
+    if (!(await isStoppedDirectory(options))) return await runMode(options);
+    return await (await import('./stopped-directory.ts')).whileServing(options.socket, () => runMode(options));
   } catch (error) {
     if (!(error instanceof UsageError || error instanceof CommandFailed || error instanceof LinkError)) throw error;
     terminal.warn(error.message);
     return 1;
   }
+}
+
+/** Returns true if the options name a directory on which no server runs. Any other failure is reported later. */
+async function isStoppedDirectory({ isDirectory, socket, mode }: CliOptions): Promise<boolean> {
+  if (!isDirectory || mode === 'help' || mode === 'version') return false;
+  const { connectToDirectory, DirectoryError } = await import('../../embedded/join/tool-connection.ts');
+  return connectToDirectory(socket).then(
+    (connection) => {
+      connection.destroy();
+      return false;
+    },
+    (error: unknown) => error instanceof DirectoryError && error.reason === 'no server',
+  );
 }
 
 async function runMode(options: CliOptions): Promise<number> {

@@ -10,7 +10,7 @@ import { listCaDirectory, readCaBundle, readPem } from '../../server/net/tls/pem
 import type { CliOptions, TlsOptions } from './cli-options.ts';
 import { systemReason } from './option-values.ts';
 
-export type Address = Pick<CliOptions, 'host' | 'port' | 'socket' | 'tls'>;
+export type Address = Pick<CliOptions, 'host' | 'port' | 'socket' | 'isDirectory' | 'tls'>;
 
 const HIGH_WATER_REPLIES = 1000;
 
@@ -25,9 +25,11 @@ function linkError(error: Error): LinkError {
 
 /** Connects, and completes the TLS handshake. Rejects with the error of the socket. */
 export async function openSocket(
-  { host, port, socket, tls }: Address,
+  { host, port, socket, isDirectory, tls }: Address,
   network: Pick<Network, 'connect'>,
 ): Promise<net.Socket> {
+  if (isDirectory && socket !== '')
+    return (await import('../../embedded/join/tool-connection.ts')).connectToDirectory(socket);
   const target = socket === '' ? { host, port } : { path: socket };
   const opened =
     tls === null
@@ -73,7 +75,7 @@ export class ServerLink {
     this.socket = socket;
     socket.setNoDelay(true);
     keepAlive(socket, LINK_IDLE_SECONDS);
-    socket.on('data', (chunk: Buffer) => this.read(chunk));
+    socket.on('data', (chunk: Buffer) => this.read(chunk)).resume();
     socket.on('error', (error) => this.end(linkError(error)));
     socket.on('close', () => this.end(new LinkError('Server closed the connection')));
   }

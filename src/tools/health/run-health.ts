@@ -1,4 +1,5 @@
 /** `skein health`: performs the checks of `/readyz` and `/healthz` over the RESP port instead of HTTP. */
+import { DirectoryError } from '../../embedded/join/tool-connection.ts';
 import { UsageError } from '../cli/option-values.ts';
 import { LinkError, ServerLink } from '../cli/server-link.ts';
 import { HEALTH_USAGE, type HealthOptions, parseHealthOptions } from './health-options.ts';
@@ -45,6 +46,8 @@ async function findReasons({ address, isLiveness, login }: HealthOptions): Promi
     return reply.kind === 'error' ? [`refused: ${reply.text}`] : reasonsIn(reply.text);
   } catch (error) {
     if (!(error instanceof LinkError)) throw error;
+    if (error.cause instanceof DirectoryError && error.cause.reason === 'loading')
+      return isLiveness ? [] : ['loading: The server is loading its data.'];
     // At `maxclients`, the server rejects a TLS handshake with this alert, so the server is alive.
     const code = (error.cause as NodeJS.ErrnoException | undefined)?.code;
     if (code === 'ERR_SSL_TLSV1_ALERT_INTERNAL_ERROR')

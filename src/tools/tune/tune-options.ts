@@ -24,7 +24,7 @@ const TEXTS = [
   ...['workers', 'shards', 'connection-routing', 'cross-shard', ...ACCESS_TEXTS],
 ];
 const FLAGS = ['help', 'machine', 'json', ...ACCESS_FLAGS];
-const LIVE_OPTIONS = ['live', 'seconds', 'json', 'help', ...ACCESS_TEXTS, ...ACCESS_FLAGS];
+const LIVE_OPTIONS = ['live', 'dir', 'seconds', 'json', 'help', ...ACCESS_TEXTS, ...ACCESS_FLAGS];
 /** With fewer rounds, a candidate would too often win all of them by chance. */
 const MIN_ROUNDS = 3;
 
@@ -57,6 +57,11 @@ function mixOf(text: string): Workload['mix'] {
   return Object.fromEntries(pairs.map(([name, weight = '1']) => [name, Number(weight)]));
 }
 
+/** Gives --live an empty value if it has none, as in `--live --dir ./data`. */
+function withLiveValue(args: string[]): string[] {
+  return args.map((word, i) => (word === '--live' && (args[i + 1] ?? '-').startsWith('-') ? '--live=' : word));
+}
+
 function givenIn(args: string[]): Given {
   const options = Object.fromEntries([
     ...TEXTS.map((name) => [name, { type: 'string' }]),
@@ -64,7 +69,7 @@ function givenIn(args: string[]): Given {
   ]);
   options.help.short = 'h';
   options.pass.short = 'a';
-  const values: Record<string, unknown> = parseOptions(args, options);
+  const values: Record<string, unknown> = parseOptions(withLiveValue(args), options);
   return (option, read) => (values[option] === undefined ? undefined : read(String(values[option]), option));
 }
 
@@ -102,9 +107,12 @@ function checkCombination(given: Given): void {
 function serverOf(given: Given, option: 'record' | 'live'): CliOptions | undefined {
   const address = given(option, String);
   if (address === undefined) return undefined;
-  if (address === '') throw new UsageError(`--${option} needs the address of a server.`);
+  const dir = option === 'live' ? given('dir', (text) => ['--dir', text]) : undefined;
+  if (address === '' && dir === undefined) throw new UsageError(`--${option} needs the address of a server.`);
+  if (address !== '' && dir !== undefined) throw new UsageError('--live takes an address or --dir, not both.');
   const args = [
-    ...(/^[./]/.test(address) ? ['-s', address] : ['-u', address.includes('://') ? address : `redis://${address}`]),
+    ...(dir ??
+      (/^[./]/.test(address) ? ['-s', address] : ['-u', address.includes('://') ? address : `redis://${address}`])),
     ...ACCESS_TEXTS.flatMap((name) => given(name, (text) => [`--${name}`, text]) ?? []),
     ...ACCESS_FLAGS.flatMap((name) => given(name, () => `--${name}`) ?? []),
   ];

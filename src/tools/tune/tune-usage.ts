@@ -9,6 +9,7 @@ Diagnosis of a running Skein server (changes no data and no setting)
   --live <server>        Report what is going wrong, and what limits throughput.
                          Read a sample of the keys, to estimate the gain of compression.
                          The address, login and TLS options are those of --record.
+                         --live --dir <directory> takes the server's data directory instead.
                          Exit status: 0 no known problem, 3 warning, 4 critical, 1 unknown
   --seconds 10           How long to watch
   --json                 Print the diagnosis as one JSON object

@@ -1,6 +1,7 @@
 /**
  * Four node:cluster workers increment counters in one data directory while the primary repeatedly kills the owner.
- * Arguments: library path, data directory, number of kills. Prints a Result as JSON, or exits with an error.
+ * Arguments: library path, data directory, number of kills, and `background` if the owner is a background process.
+ * Prints a Result as JSON, or exits with an error.
  */
 import assert from 'node:assert/strict';
 import cluster, { type Worker } from 'node:cluster';
@@ -18,9 +19,10 @@ export interface Result {
 }
 
 const WORKERS = 4;
-const [library, dir, kills] = process.argv.slice(2);
+const [library, dir, kills, mode] = process.argv.slice(2);
+const background = mode === 'background';
 const open = () =>
-  (createRequire(import.meta.url)(library) as typeof Library).createServer({ dir, ownerTimeout: 120_000 });
+  (createRequire(import.meta.url)(library) as typeof Library).createServer({ dir, background, ownerTimeout: 120_000 });
 
 /**
  * Increments counters forever. Each reply must be the previous value plus one, so a lost or duplicated write fails an
@@ -49,24 +51,32 @@ async function supervise(): Promise<Result> {
   };
   cluster.on('message', (worker, report) => reports.set(worker.id, report));
   cluster.on('exit', (worker) => assert(!living.has(worker), 'a worker has failed'));
-  const ownerSeenBy = ({ id }: Worker) => [...living].find(({ process }) => process.pid === reports.get(id)?.owner);
+  const killed = new Set<number>();
+  const ownerSeenBy = ({ id }: Worker): number | undefined => {
+    const owner = reports.get(id)?.owner;
+    return killed.has(owner!) ? undefined : owner;
+  };
   const pausesMs: number[] = [];
   for (let i = 0; i < WORKERS; i++) start();
   while (pausesMs.length < Number(kills)) {
     await waitUntil('all workers to count', () => [...living].every(ownerSeenBy), 4 * TIMEOUT_MS);
     await pauseFor(Math.random() * 30);
     const killedMs = performance.now();
-    await kill(ownerSeenBy([...living][0])!);
+    const owner = ownerSeenBy([...living][0])!;
+    killed.add(owner);
+    if (background) process.kill(owner, 'SIGKILL');
+    else await kill([...living].find(({ process }) => process.pid === owner)!);
     await waitUntil('the next owner', () => [...living].some(ownerSeenBy), 4 * TIMEOUT_MS);
     pausesMs.push(Math.round(performance.now() - killedMs));
-    start();
+    if (!background) start();
   }
   await Promise.all([...living].map(kill));
   await using server = await open();
   const countOf = (key: string): number => Number(server.db.get(key));
   for (const [id, { count }] of reports) assert(countOf(`worker:${id}`) >= count, 'an acknowledged write is lost');
-  const sum = server.db.keys('worker:*').reduce((all, key) => all + countOf(key), 0);
-  return { total: countOf('total'), sum, pausesMs };
+  // A background server may still be running the last request of a killed worker.
+  const [total, ...counts] = server.db.mget('total', ...server.db.keys('worker:*')).map(Number);
+  return { total, sum: counts.reduce((all, count) => all + count, 0), pausesMs };
 }
 
 if (cluster.isWorker) await count();

@@ -358,7 +358,7 @@ describe('who may open', () => {
     expect(third.db.get('k')).toBe('v');
   });
 
-  test('a standalone server and an embedded server cannot open a directory that the other uses', async () => {
+  test('the skein program cannot open a directory that an application uses', async () => {
     const servers = new ServerGroup();
     const directory = newDirectory();
     onTestFinished(() => servers.removeAll());
@@ -368,13 +368,10 @@ describe('who may open', () => {
       options: { appendonly: 'yes' },
       skeinOptions: { workers: 1, shards: 1 },
     };
-    const server = await open({ dir: directory });
+    await open({ dir: directory });
     const refused = servers.add(await ServerProcess.spawn(start));
     expect(await refused.ready()).toBe(false);
     expect(refused.log()).toContain('in use by another server');
-    await server.close();
-    await servers.start(start);
-    await expect(open({ dir: directory })).rejects.toThrow('in use by another server');
   });
 
   test.runIf(IS_UNIX)('the IPC server rejects a client that has not written to the directory', async () => {

@@ -56,11 +56,11 @@ export class Opener {
     onTestFinished(() => this.kill());
   }
 
-  /** Starts a process that has opened nothing yet. */
-  static async start(): Promise<Opener> {
+  /** Starts a process that has opened nothing yet. `library` is the entry point of another build. */
+  static async start(library?: string): Promise<Opener> {
     const path = join(newDirectory(), 'opener.cjs');
     writeFileSync(path, PROGRAM);
-    return new Opener(fork(path, [await bundleLibrary()], { execArgv: ['--no-warnings'] }));
+    return new Opener(fork(path, [library ?? (await bundleLibrary())], { execArgv: ['--no-warnings'] }));
   }
 
   static async open(options: ServerOptions): Promise<Opener> {

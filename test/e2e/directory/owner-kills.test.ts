@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { bundleLibrary } from '../../../build/cached-build.ts';
 import { freePort } from '../../support/free-port.ts';
 import type { Result } from './counting-cluster.ts';
-import { newDirectory } from './surroundings.ts';
+import { backgroundDirectory, newDirectory } from './surroundings.ts';
 import type { Result as Transfers } from './transferring-cluster.ts';
 
 const OWNER_KILLS = process.env['OWNER_KILLS'] ?? '5';
@@ -16,17 +16,22 @@ const OWNER_KILLS = process.env['OWNER_KILLS'] ?? '5';
  */
 const LIMITS = { timeout: 240_000 + 15_000 * Number(OWNER_KILLS) };
 
-test('four node:cluster workers lose and repeat no increment while the owner is killed', LIMITS, async ({ signal }) => {
-  const args = [join(import.meta.dirname, 'counting-cluster.ts'), await bundleLibrary(), newDirectory(), OWNER_KILLS];
-  const { stdout } = await promisify(execFile)(process.execPath, args, { signal });
-  const { total, sum, pausesMs } = JSON.parse(stdout) as Result;
-  expect(total).toBe(sum);
-  expect(total).toBeGreaterThan(4 * pausesMs.length);
-  const sorted = pausesMs.toSorted((a, b) => a - b);
-  console.log(
-    `${sorted.length} kills, count ${total}, pauses: median ${sorted[sorted.length >> 1]} ms, max ${sorted.at(-1)} ms`,
-  );
-});
+test.for(['worker', 'background'])(
+  'four node:cluster workers lose and repeat no increment while the owner, a %s process, is killed',
+  LIMITS,
+  async (mode, { signal }) => {
+    const program = join(import.meta.dirname, 'counting-cluster.ts');
+    const args = [program, await bundleLibrary(), backgroundDirectory(), OWNER_KILLS, mode];
+    const { stdout } = await promisify(execFile)(process.execPath, args, { signal });
+    const { total, sum, pausesMs } = JSON.parse(stdout) as Result;
+    expect(total).toBe(sum);
+    expect(total).toBeGreaterThan(4 * pausesMs.length);
+    const sorted = pausesMs.toSorted((a, b) => a - b);
+    console.log(
+      `${sorted.length} kills, count ${total}, pauses: median ${sorted[sorted.length >> 1]} ms, max ${sorted.at(-1)} ms`,
+    );
+  },
+);
 
 test(
   'four workers transfer money exactly while owners and callers are killed in transactions',

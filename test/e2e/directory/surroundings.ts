@@ -4,6 +4,7 @@ import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
+import { stopBackgroundServer } from '../../support/background-server.ts';
 
 /** Options for `unshare`. In a new network namespace the loopback interface is down. */
 export const OWN_NETWORK = ['--map-root-user', '--net'];
@@ -20,5 +21,14 @@ export function posingAs(platform: string): string[] {
 export function newDirectory(): string {
   const directory = realpathSync(mkdtempSync(join(tmpdir(), 'skein-owned-')));
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  return directory;
+}
+
+/**
+ * Like `newDirectory`, but also stops the background server. Call it before opening the directory, to clean up last.
+ */
+export function backgroundDirectory(): string {
+  const directory = newDirectory();
+  onTestFinished(() => stopBackgroundServer(directory));
   return directory;
 }

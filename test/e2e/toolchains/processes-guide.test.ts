@@ -44,6 +44,7 @@ test('the workers of PM2 count every request through a reload, and a script join
   const project = await projectWith(tmpdir(), 'pm2', 'script');
   const port = await freePort();
   const pm2 = pm2In(project, port);
+  onTestFinished(async () => void (await pm2('kill')));
   await pm2('start', 'ecosystem.config.cjs');
   let visits = 0;
   const visit = async (): Promise<void> => {

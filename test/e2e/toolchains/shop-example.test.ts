@@ -3,6 +3,7 @@ import { cpSync, globSync, mkdtempSync, readFileSync, realpathSync, rmSync, syml
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { serverPidOf } from '../../support/background-server.ts';
 import { builtLibrary } from '../../support/built-library.ts';
 import { freePort } from '../../support/free-port.ts';
 import { installPackage, run } from '../../support/packed-package.ts';
@@ -63,14 +64,15 @@ async function buyTea(port: number, quantity: number): Promise<number> {
   return id;
 }
 
-test('the shop serves every request through a reload that adds maxmemory, and loads its data once', async () => {
+test('the shop serves every request through a reload that adds maxmemory, and does not load its data again', async () => {
   const project = await installShop();
   const port = await freePort();
   const pm2 = pm2In(project, port);
+  onTestFinished(async () => void (await pm2('kill')));
   compile(project);
   await pm2('start', 'ecosystem.config.cjs');
   const quantities = new Map([[await buyTea(port, 1), 1]]);
-  const loadsBefore = logged(project, 'out', 'DB loaded').length;
+  const serverPid = await serverPidOf(join(project, 'data'));
 
   const app = join(project, 'app.ts');
   writeFileSync(app, readFileSync(app, 'utf8').replace('port: false', "port: false, maxmemory: '256mb'"));
@@ -93,6 +95,7 @@ test('the shop serves every request through a reload that adds maxmemory, and lo
   for (const [id, quantity] of quantities) expect(db.hget(`order:${id}`, 'quantity')).toBe(String(quantity));
   expect(db.get('revenue')).toBe(String(sold * TEA_CENTS));
   expect(await db.async.call('CONFIG', 'GET', 'maxmemory')).toEqual({ maxmemory: String(256 * 2 ** 20) });
-  expect(logged(project, 'out', 'DB loaded')).toHaveLength(loadsBefore + 1);
+  expect(await serverPidOf(join(project, 'data'))).toBe(serverPid);
+  expect(logged(project, 'out', 'Ready to accept')).toHaveLength(1);
   expect(logged(project, 'error')).toEqual([]);
 });

@@ -8,13 +8,12 @@ import type net from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
 import { createControl, createSlot } from '../../../../src/embedded/attach/link-memory.ts';
 import { createDb } from '../../../../src/embedded/db/create-db.ts';
-import type { EmbeddedHost } from '../../../../src/embedded/embedded-host.ts';
 import { createExitFlag } from '../../../../src/embedded/exit-hooks.ts';
-import { IpcServer } from '../../../../src/embedded/join/ipc-server.ts';
 import type { JoinHost } from '../../../../src/embedded/join/join-host.ts';
 import { JoinedRunner } from '../../../../src/embedded/join/joined-runner.ts';
 import { type FromLink, Heartbeat, type LinkData } from '../../../../src/embedded/join/link-data.ts';
 import { LinkThread } from '../../../../src/embedded/join/link-thread.ts';
+import { IpcServer } from '../../../../src/embedded/join/owner/ipc-server.ts';
 import { ChangeTracker } from '../../../../src/embedded/join/runtime-changes.ts';
 import { type Host, repeat, type Timer } from '../../../../src/env/host.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
@@ -37,7 +36,6 @@ const OWNER_TIMEOUT_MS = 5000;
 const RESTART_MS = 50;
 
 type Db = ReturnType<typeof createDb>;
-type Served = Parameters<IpcServer['serve']>[0];
 
 /** The directory is a volume that both machines have. Its lock is never free, because the server restarts by itself. */
 function joinHostOf(host: Host, ownerIp: string): JoinHost {
@@ -61,7 +59,10 @@ function joinHostOf(host: Host, ownerIp: string): JoinHost {
     }),
     lockOwnership: () => null,
     isPrivateDirectory: () => true,
+    missingPermission: () => null,
     reportExit() {},
+    canPollSockets: () => false,
+    networkNamespace: () => '',
   };
 }
 
@@ -111,18 +112,16 @@ export class JoinedProcess implements Companion {
   onReady({ workers: [worker], acceptor }: Life): void {
     const { host } = worker;
     const onWorker = (work: () => Promise<void>) => new Promise<void>((resolve) => host.soon(() => resolve(work())));
-    const addPart = ({ beforeStop }: { beforeStop(): Promise<void> }) =>
-      acceptor!.featureParts.push({
-        beforeStop: () => new Promise((resolve) => void onWorker(beforeStop).then(() => acceptor!.host.soon(resolve))),
-      });
     void onWorker(async () => {
-      const embedded = { ...host, enter: (run: () => void) => run() } as unknown as EmbeddedHost;
-      const loaded = { values: new Map(), mentioned: new Set() } as never;
-      const server = new IpcServer(LOCATION, loaded, embedded, joinHostOf(host, this.run.servers[0].ip));
+      const loaded = { values: new Map(), mentioned: new Set<never>() };
+      const server = new IpcServer(LOCATION, loaded, host, 'application', joinHostOf(host, this.run.servers[0].ip));
       await server.open();
+      acceptor!.featureParts.push({
+        beforeStop: () =>
+          new Promise((resolve) => void onWorker(() => server.dismiss()).then(() => acceptor!.host.soon(resolve))),
+      });
       server.serve({
-        server: { host: '', port: 0, password: '' },
-        acceptor: { shutdown: acceptor!.shutdown, featureParts: { push: addPart } },
+        address: { host: '', port: 0, password: '' },
         worker,
         tracker: new ChangeTracker(worker.settings, worker.server.users, {
           settings: [],
@@ -130,7 +129,7 @@ export class JoinedProcess implements Companion {
           generatedPasswords: [],
         }),
         isHeir: true,
-      } as unknown as Served);
+      });
     });
   }
 

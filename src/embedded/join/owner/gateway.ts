@@ -1,14 +1,14 @@
 /** Starts and stops the gateway thread (gateway-thread.ts), on the thread of the owner's server. */
 import type { Worker } from 'node:worker_threads';
-import { newThread } from '../../env/new-thread.ts';
-import type { WorkerThread } from '../../server/worker/worker-thread.ts';
-import { createSlot } from '../attach/link-memory.ts';
-import { TransactionServer } from '../attach/transaction-server.ts';
-import type { EmbeddedHost } from '../embedded-host.ts';
+import type { Host } from '../../../env/host.ts';
+import { newThread } from '../../../env/new-thread.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { createSlot } from '../../attach/link-memory.ts';
+import { RingTransactions } from '../../attach/ring-transactions.ts';
 import type { GatewayData } from './gateway-thread.ts';
 
 export interface GatewayDeps extends Pick<GatewayData, 'location' | 'token'> {
-  readonly host: EmbeddedHost;
+  readonly host: Host;
   readonly worker: WorkerThread;
   /** The client name in CLIENT LIST. */
   readonly clientName: string;
@@ -43,19 +43,22 @@ export class Gateway {
     const slot = createSlot(0);
     const workerData: GatewayData = { location, token, slot };
     const thread = newThread('gateway', { name: 'skein gateway', workerData, trackUnmanagedFds: false });
-    const transactions = new TransactionServer(worker, slot, clientName, mayBegin);
+    const transactions = new RingTransactions(worker, slot, clientName, mayBegin);
     const listening = Promise.withResolvers<void>();
     const exited = Promise.withResolvers<void>();
+    const whileRunning = host.guard((run: () => void) => {
+      run();
+      return true;
+    }, false);
     thread.once('message', () => listening.resolve());
     thread.on('error', (error) => {
       listening.reject(error);
-      host.enter(() => worker.control.logAt('warning', `The transaction gateway thread failed: ${error}`));
+      whileRunning(() => worker.control.logAt('warning', `The transaction gateway thread failed: ${error}`));
     });
     thread.on('exit', () => {
       this.running = null;
       listening.reject(new Error('the gateway thread exited'));
-      if (host.hasEnded) transactions.close(false);
-      else host.enter(() => transactions.close(true));
+      if (!whileRunning(() => transactions.close(true))) transactions.close(false);
       exited.resolve();
     });
     thread.unref();

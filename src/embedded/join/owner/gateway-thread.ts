@@ -1,17 +1,17 @@
 /**
  * The gateway: a thread of the owner that relays the transactions of joined processes from their sockets to a pair of
- * rings. The server's thread blocks during a transaction, and Node.js cannot read a socket synchronously on all
- * platforms.
+ * rings. The server's thread blocks during a transaction, so it needs the gateway if one of the two processes cannot
+ * poll sockets (src/env/descriptors/polled-socket.ts).
  */
 import net from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
-import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
-import { systemScheduler } from '../../../native-free-shm/sync/scheduler.ts';
-import { type ChannelListener, Channels } from '../attach/channels.ts';
-import { SLOT, type SlotMemory, transactionBellOf } from '../attach/link-memory.ts';
-import { relayChannel } from './channel-socket.ts';
-import { nextMessage, type ToOwner } from './ipc-messages.ts';
-import { gatewayLocation, IpcPath, type JournalLocation } from './ipc-path.ts';
+import { Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
+import { type ChannelListener, Channels } from '../../attach/channels.ts';
+import { SLOT, type SlotMemory, transactionBellOf } from '../../attach/link-memory.ts';
+import { relayChannel } from '../channel-socket.ts';
+import { nextMessage, type ToOwner } from '../ipc-messages.ts';
+import { gatewayLocation, IpcPath, type JournalLocation } from '../ipc-path.ts';
 
 /** The `workerData` of the gateway thread. */
 export interface GatewayData {

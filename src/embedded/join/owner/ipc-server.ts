@@ -5,46 +5,54 @@
 
 import type net from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
-import { copyOf } from '../../../native-free-shm/bytes.ts';
-import type { LoadedSettings } from '../../config/settings-parser.ts';
-import { removeQuietly } from '../../env/files.ts';
-import { isAllocationFailure } from '../../env/thrown.ts';
-import type { Acceptor } from '../../server/main/acceptor.ts';
-import type { Connection } from '../../server/net/connection.ts';
-import { MAX_DELIVERY_MS, SinkSocket } from '../../server/net/local-socket.ts';
-import { TOO_MANY } from '../../server/net/refused-connections.ts';
-import type { WorkerThread } from '../../server/worker/worker-thread.ts';
-import { ConnectionStream } from '../adapters/connection-stream.ts';
-import { linkInThread } from '../adapters/pipe-links.ts';
-import { relay } from '../adapters/relay.ts';
-import { makeOwnClient } from '../db/own-client.ts';
-import { SIZE_SETTINGS, type SizeLimits } from '../db/request-size.ts';
-import type { EmbeddedHost } from '../embedded-host.ts';
-import type { EmbeddedServer } from '../embedded-server.ts';
-import { configSetOf } from './config-set.ts';
-import { Gateway } from './gateway.ts';
+import type { LoadedSettings } from '../../../config/settings-parser.ts';
+import { SKEIN_VERSION } from '../../../config/version.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
+import { removeQuietly } from '../../../env/files.ts';
+import type { Host } from '../../../env/host.ts';
+import { MAX_DELIVERY_MS } from '../../../server/net/local-socket.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { ConnectionStream } from '../../adapters/connection-stream.ts';
+import { linkInThread } from '../../adapters/pipe-links.ts';
+import { relay } from '../../adapters/relay.ts';
+import { makeOwnClient } from '../../db/own-client.ts';
+import { SIZE_SETTINGS, type SizeLimits } from '../../db/request-size.ts';
+import type { SkeinServer } from '../../program-api.ts';
 import {
-  GOAWAY,
+  type FromOwner,
   MAX_CHANGES_BYTES,
   nextMessage,
+  type OwnerKind,
   PROTOCOL,
   type Proved,
   sendMessage,
   THIS_THREAD,
   type ToOwner,
   type Welcome,
-} from './ipc-messages.ts';
-import { gatewayLocation, type JournalLocation, proofPath, removeIpcFile } from './ipc-path.ts';
-import { type IpcFile, type JoinHost, systemJoinHost } from './join-host.ts';
-import type { ChangeTracker } from './runtime-changes.ts';
-import { SharedSettings } from './shared-settings.ts';
+} from '../ipc-messages.ts';
+import { gatewayLocation, type JournalLocation, proofPath, removeIpcFile } from '../ipc-path.ts';
+import { type IpcFile, type JoinHost, systemJoinHost } from '../join-host.ts';
+import type { ChangeTracker } from '../runtime-changes.ts';
+import { type ConfigSet, SharedSettings } from '../shared-settings.ts';
+import { configSetOf } from './config-set.ts';
+import { CLIENT_NAME, DbConnections, isStopping } from './db-connections.ts';
+import { Gateway } from './gateway.ts';
+import { serveTransactions } from './socket-transactions.ts';
 
-/** The client name of joined processes in CLIENT LIST. */
-const CLIENT_NAME = 'joined';
+/** The operator of the `skein` program decides its settings. */
+const NO_CONFIG_SET: ConfigSet = async () => 'the skein program that serves it has its own configuration';
+
+/** What the IPC server tells a background process. */
+export interface BackgroundEvents {
+  /** Called when a process or a tool has come or gone, with the number of those that are connected. */
+  onPresence(count: number): void;
+  onIdleTimeout(ms: number): void;
+  /** Called when a process with a newer package wants to start its own server. */
+  onReplace(): void;
+}
 
 interface Served {
-  readonly server: EmbeddedServer;
-  readonly acceptor: Acceptor;
+  readonly address: Pick<SkeinServer, 'host' | 'port' | 'password'>;
   readonly worker: WorkerThread;
   readonly tracker: ChangeTracker;
   /** True if the server has started with the changes of the previous owner. */
@@ -54,6 +62,7 @@ interface Served {
 /** A process that has been admitted. */
 interface Joiner {
   readonly startedMs: number;
+  readonly wantsLog: boolean;
   lastWelcome: Welcome | null;
 }
 
@@ -64,27 +73,41 @@ interface Joiner {
 export class IpcServer {
   private readonly location: JournalLocation;
   private readonly settings: SharedSettings;
-  private readonly host: EmbeddedHost;
+  private readonly host: Host;
+  private readonly enter: (run: () => void) => void;
+  private readonly kind: OwnerKind;
+  private readonly background: BackgroundEvents | null;
   private readonly joinHost: JoinHost;
-  private readonly id: string;
   private readonly token: string;
   private readonly sockets = new Set<net.Socket>();
-  /** The sockets of the joiners' Redis clients. Their replies can still be unsent when the workers have stopped. */
+  /** The sockets of Redis clients and of transactions. Their replies can be unsent when the workers have stopped. */
   private readonly relayed = new WeakSet<net.Socket>();
-  private readonly connections = new Map<Connection, net.Socket>();
+  private readonly connections: DbConnections;
   private readonly joiners = new Map<net.Socket, Joiner>();
   /** The sockets whose requests are deferred until the server is ready, with the handler for each. */
   private readonly waiting = new Map<net.Socket, (served: Served) => void>();
+  /** The number of processes and tools that have proved their access and are still connected. */
+  private present = 0;
   private served: Served | null = null;
+  private listener: net.Server | null = null;
   private gateway: Gateway | null = null;
   private path: IpcFile | null = null;
   private secret = '';
   /** False while a joiner may still bring the changes of a previous owner. */
   private hasInherited = false;
 
-  constructor(location: JournalLocation, loaded: LoadedSettings, host: EmbeddedHost, joinHost = systemJoinHost) {
+  constructor(
+    location: JournalLocation,
+    loaded: Pick<LoadedSettings, 'values' | 'mentioned'>,
+    host: Host,
+    owner: 'application' | 'program' | BackgroundEvents,
+    joinHost = systemJoinHost,
+  ) {
     this.joinHost = joinHost;
-    this.id = joinHost.random.hex(8);
+    this.kind = typeof owner === 'string' ? owner : 'background';
+    this.background = typeof owner === 'string' ? null : owner;
+    this.enter = host.guard((run: () => void) => run(), undefined);
+    this.connections = new DbConnections(joinHost.random.hex(8));
     this.token = joinHost.random.hex(16);
     this.location = location;
     this.settings = new SharedSettings(loaded, () => joinHost.isPrivateDirectory(location.dir));
@@ -96,18 +119,22 @@ export class IpcServer {
     // Remove a gateway socket left by a killed owner. This owner may never start a gateway that would replace it.
     removeIpcFile(this.joinHost.files, gatewayLocation(this.location));
     const path = (this.path = this.joinHost.openIpcFile(this.location));
-    const listener = this.joinHost.network.createServer({ allowHalfOpen: true }, (socket) =>
+    const listener = (this.listener = this.joinHost.network.createServer({ allowHalfOpen: true }, (socket) =>
       this.host.watch(this.receive(socket)),
-    );
-    this.host.atExit(() => {
-      listener.close();
-      path.close();
-      for (const socket of this.sockets) socket.destroy();
-    });
+    ));
+    this.host.atExit(() => this.close());
     this.secret = path.secret;
     await path.listen(listener);
     // After `listen`, an error means that an accept failed. Ignore it: the joiner also sees the failure and reconnects.
     listener.on('error', () => {}).unref();
+  }
+
+  /** Closes all sockets, and removes the IPC file. */
+  close(): void {
+    this.listener?.close();
+    this.path?.close();
+    this.path = null;
+    for (const socket of this.sockets) socket.destroy();
   }
 
   /**
@@ -124,17 +151,28 @@ export class IpcServer {
   serve(served: Served): void {
     this.served = served;
     this.hasInherited = served.isHeir;
-    served.acceptor.featureParts.push({
-      beforeStop: () => this.closeConnections(),
-      afterWorkersStop: () => this.untilSent((socket) => this.relayed.has(socket)),
-    });
     this.serveWaiting();
   }
 
-  /** Sends GOAWAY on all connections, and waits until the joiners have read the replies that precede it. */
-  private closeConnections(): Promise<void> {
-    for (const connection of this.connections.keys()) this.sendGoaway(connection);
+  /**
+   * Sends GOAWAY on all connections, and waits until the joiners have read the replies that precede it. Call it before
+   * the workers stop.
+   */
+  dismiss(): Promise<void> {
+    this.connections.sendGoaways();
+    for (const socket of this.joiners.keys()) sendMessage(socket, { kind: 'leaving' });
     return this.untilSent((socket) => socket.writableEnded);
+  }
+
+  /** Waits until the last replies of the workers have left this process. */
+  untilRelayed(): Promise<void> {
+    return this.untilSent((socket) => this.relayed.has(socket));
+  }
+
+  /** Sends a log line to the joiners that want it and keep up with reading. */
+  sendLog(text: string): void {
+    for (const [socket, { wantsLog }] of this.joiners)
+      if (wantsLog && !socket.writableNeedDrain) sendMessage(socket, { kind: 'log', text });
   }
 
   /** Waits for at most MAX_DELIVERY_MS until the kernel has accepted all output of the selected sockets. */
@@ -151,32 +189,58 @@ export class IpcServer {
     socket.on('close', () => {
       this.sockets.delete(socket);
       this.waiting.delete(socket);
-      if (this.joiners.delete(socket)) this.host.enter(() => this.sendWelcomes());
+      if (this.joiners.delete(socket)) this.enter(() => this.sendWelcomes());
     });
     const message = await nextMessage<ToOwner>(socket);
     if (message?.kind === 'join') await this.handleJoin(socket, message.protocol);
-    else if (message?.kind === 'db' && message.token === this.token)
-      return this.whenServing(socket, (served) => this.serveDb(socket, served));
-    else if ((message?.kind === 'client' || message?.kind === 'own-client') && message.token === this.token)
-      return this.whenServing(socket, ({ server, worker }) => {
-        this.relayed.add(socket);
-        relay(socket, message.kind === 'client' ? new ConnectionStream(linkInThread(worker)) : server.connect());
-      });
-    else if (message?.kind === 'transactions' && message.token === this.token)
-      return this.whenServing(socket, (served) => void this.openGateway(socket, served));
+    else if (message?.kind === 'tool') return this.handleTool(socket);
+    else if (message !== null && 'token' in message && message.token === this.token)
+      return this.whenServing(socket, ({ worker }) => this.serveConnection(socket, message.kind, worker));
     socket.destroySoon();
+  }
+
+  private serveConnection(socket: net.Socket, kind: ToOwner['kind'], worker: WorkerThread): void {
+    if (kind === 'db') this.connections.serve(socket, worker);
+    else if (kind === 'client') this.relayClient(socket, worker);
+    else if (kind === 'own-client') this.relayClient(socket, worker, (session) => session.vouchFor());
+    else if (kind === 'transactions') void this.openGateway(socket, worker);
+    else if (kind === 'polled' && this.joinHost.canPollSockets()) {
+      this.relayed.add(socket);
+      serveTransactions(socket, worker, CLIENT_NAME, () => !isStopping(worker));
+    } else socket.destroy();
+  }
+
+  private relayClient(socket: net.Socket, worker: WorkerThread, prepare?: (session: Session) => void): void {
+    this.relayed.add(socket);
+    relay(socket, new ConnectionStream(linkInThread(worker, prepare)));
+  }
+
+  /** Lets a command-line tool prove its access, and serves it as a client with all permissions. */
+  private async handleTool(socket: net.Socket): Promise<void> {
+    const proved = await this.askForProof(socket);
+    const { served } = this;
+    let answer: FromOwner = { kind: served === null ? 'loading' : 'admitted' };
+    if (typeof proved === 'string') answer = { kind: 'refusal', text: proved };
+    sendMessage(socket, answer);
+    if (answer.kind !== 'admitted') return socket.destroySoon();
+    // A busy or stopping server still answers a tool, which may have come to find out why.
+    this.enter(() => this.relayClient(socket, served!.worker, (session) => makeOwnClient(session, '', 2)));
   }
 
   /** Runs the join handshake, then answers the joiner's pings until it disconnects. */
   private async handleJoin(socket: net.Socket, protocol: number): Promise<void> {
-    const proved = await this.askForProof(socket, protocol);
+    const proved =
+      protocol === PROTOCOL
+        ? await this.askForProof(socket)
+        : 'it is in use by an incompatible version of skein-server';
     if (typeof proved === 'string') return sendMessage(socket, { kind: 'refusal', text: proved });
     this.whenServing(socket, (served) => this.host.watch(this.admit(socket, proved, served)));
-    socket.on('drain', () => this.joiners.has(socket) && this.host.enter(() => this.sendWelcomes()));
-    while ((await nextMessage<ToOwner>(socket))?.kind === 'ping' && !socket.writableNeedDrain) {
+    socket.on('drain', () => this.joiners.has(socket) && this.enter(() => this.sendWelcomes()));
+    for (let message: ToOwner | null; (message = await nextMessage<ToOwner>(socket)) && !socket.writableNeedDrain;) {
+      if (message.kind === 'replace' && this.joiners.has(socket)) this.background?.onReplace();
       sendMessage(socket, { kind: 'pong' });
       // Retry the deferred requests, in case a shutdown has failed since the last ping and the server is serving again.
-      this.host.enter(() => this.serveWaiting());
+      this.enter(() => this.serveWaiting());
     }
   }
 
@@ -185,7 +249,7 @@ export class IpcServer {
     const { settings, previous } = proved;
     const late = this.hasInherited || previous?.token === this.token ? undefined : previous?.changes;
     const adopting = this.settings.adopt(settings, previous !== undefined, late, {
-      configSet: configSetOf(worker),
+      configSet: this.kind === 'program' ? NO_CONFIG_SET : configSetOf(worker),
       tracker,
     });
     // If the server is busy or shutting down, close the socket. The joiner then reconnects, to this owner or the next.
@@ -195,9 +259,10 @@ export class IpcServer {
     else if (!socket.destroyed) {
       this.hasInherited ||= late !== undefined;
       for (const text of verdict.warnings) sendMessage(socket, { kind: 'warning', text });
-      this.joiners.set(socket, { startedMs: proved.startedMs, lastWelcome: null });
+      this.joiners.set(socket, { startedMs: proved.startedMs, wantsLog: proved.wantsLog === true, lastWelcome: null });
+      if (proved.idleTimeoutMs !== undefined) this.background?.onIdleTimeout(proved.idleTimeoutMs);
     }
-    this.host.enter(() => {
+    this.enter(() => {
       if (late !== undefined) worker.server.users.generatedPasswords = tracker.changes.generatedPasswords;
       this.sendWelcomes();
     });
@@ -208,11 +273,18 @@ export class IpcServer {
    */
   sendWelcomes(): void {
     if (this.joiners.size === 0) return;
-    const { server, worker, tracker } = this.served!;
+    const { address, worker, tracker } = this.served!;
     const limits = Object.fromEntries(SIZE_SETTINGS.map((name) => [name, worker.settings.number(name)])) as SizeLimits;
-    const { host, port, password } = server;
+    const { host, port, password } = address;
     const inherited = { settings: this.settings.inherited, changes: tracker.changes };
-    const common = { token: this.token, ...inherited, host, port, password, limits };
+    const { joinHost, kind: owner } = this;
+    const facts = {
+      owner,
+      version: SKEIN_VERSION,
+      network: joinHost.networkNamespace(),
+      pollsSockets: joinHost.canPollSockets(),
+    };
+    const common = { token: this.token, ...inherited, host, port, password, limits, ...facts };
     const youngest = [...this.joiners.values()].sort((a, b) => a.startedMs - b.startedMs).at(-1);
     for (const [socket, joiner] of this.joiners) {
       const welcome: Welcome = { kind: 'welcome', ...common, isSuccessor: joiner === youngest };
@@ -225,8 +297,7 @@ export class IpcServer {
    * Asks the joiner to prove write access to the directory by creating a file. Returns its `proved` message, or the
    * reason for rejecting it.
    */
-  private async askForProof(socket: net.Socket, protocol: number): Promise<Proved | string> {
-    if (protocol !== PROTOCOL) return 'it is in use by an incompatible version of skein-server';
+  private async askForProof(socket: net.Socket): Promise<Proved | string> {
     // The socket's permissions are not sufficient proof, because they do not reflect a read-only mount or the Node.js
     // permission model.
     const { files, random } = this.joinHost;
@@ -244,17 +315,24 @@ export class IpcServer {
     }
     if (answer.thread === THIS_THREAD)
       return 'another copy of skein-server has it open in this thread, so synchronous calls would deadlock';
+    if (!socket.destroyed) this.countPresence(socket);
     return answer;
+  }
+
+  private countPresence(socket: net.Socket): void {
+    const add = (change: number): void => this.background?.onPresence((this.present += change));
+    add(1);
+    socket.on('close', () => add(-1));
   }
 
   private whenServing(socket: net.Socket, run: (served: Served) => void): void {
     if (!socket.destroyed) this.waiting.set(socket, run);
-    this.host.enter(() => this.serveWaiting());
+    this.enter(() => this.serveWaiting());
   }
 
   private serveWaiting(): void {
     const { served } = this;
-    if (served === null || served.acceptor.shutdown.hasBegun) return;
+    if (served === null || isStopping(served.worker)) return;
     for (const [socket, run] of this.waiting) {
       this.waiting.delete(socket);
       run(served);
@@ -264,9 +342,9 @@ export class IpcServer {
   /**
    * Starts the gateway if necessary, and notifies the joined process that the gateway is listening, or of the error.
    */
-  private async openGateway(socket: net.Socket, { acceptor, worker }: Served): Promise<void> {
+  private async openGateway(socket: net.Socket, worker: WorkerThread): Promise<void> {
     const { host, location, token } = this;
-    const mayBegin = (): boolean => !acceptor.shutdown.hasBegun;
+    const mayBegin = (): boolean => !isStopping(worker);
     this.gateway ??= new Gateway({ host, worker, location, token, clientName: CLIENT_NAME, mayBegin });
     try {
       await this.gateway.open();
@@ -275,52 +353,5 @@ export class IpcServer {
       sendMessage(socket, { kind: 'refusal', text: String(error) });
     }
     socket.destroySoon();
-  }
-
-  private serveDb(socket: net.Socket, { acceptor, worker }: Served): void {
-    const { guard } = this.host;
-    const sink: SinkSocket = new SinkSocket({
-      onReplies: (buf, start, end) => {
-        try {
-          return socket.write(copyOf(buf, start, end));
-        } catch (error) {
-          if (!isAllocationFailure(error)) throw error;
-          worker.control.logAt('warning', 'Disconnecting a joined process: out of memory for its reply');
-          socket.destroy();
-          return true;
-        }
-      },
-      onClosed: () => {
-        this.connections.delete(connection!);
-        socket.destroySoon();
-      },
-    });
-    const connection = worker.clients.openInProcess(sink);
-    if (connection === null) {
-      socket.write(TOO_MANY);
-      return socket.destroySoon();
-    }
-    makeOwnClient(connection.session, CLIENT_NAME);
-    this.connections.set(connection, socket);
-    const onData = (bytes: Buffer): void => {
-      // During shutdown a write would be rejected. Send GOAWAY instead, so that the joiner resends it to the next
-      // owner.
-      if (acceptor.shutdown.hasBegun) this.sendGoaway(connection);
-      if (this.connections.has(connection)) connection.onBytes(bytes, 0, bytes.length);
-    };
-    const onEnd = guard(() => connection.onEnd(), undefined);
-    const close = guard(() => connection.close(), undefined);
-    socket.on('data', guard(onData, undefined)).on('end', onEnd).on('close', close);
-    socket.on('drain', () => sink.taken(sink.pendingBytes));
-    socket.resume().write(`+${this.id}\r\n`);
-  }
-
-  /** Sends GOAWAY and closes the connection, unless the reply to an executed command is still outstanding. */
-  private sendGoaway(connection: Connection): void {
-    const { session } = connection;
-    const socket = this.connections.get(connection);
-    if (socket === undefined || connection.owesOutput || (session.parked && !session.waitsUnserved)) return;
-    socket.write(GOAWAY);
-    connection.close();
   }
 }

@@ -1,10 +1,10 @@
 /** Runs the CONFIG SET with which the owner applies a joining process's settings. */
-import type { WorkerThread } from '../../server/worker/worker-thread.ts';
-import { ConnectionStream } from '../adapters/connection-stream.ts';
-import { linkInThread } from '../adapters/pipe-links.ts';
-import { makeOwnClient } from '../db/own-client.ts';
-import { Request } from '../db/request.ts';
-import type { ConfigSet } from './shared-settings.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { ConnectionStream } from '../../adapters/connection-stream.ts';
+import { linkInThread } from '../../adapters/pipe-links.ts';
+import { makeOwnClient } from '../../db/own-client.ts';
+import { Request } from '../../db/request.ts';
+import type { ConfigSet } from '../shared-settings.ts';
 
 /**
  * Returns the ConfigSet function for a server on this thread. Each call opens its own connection, so it is independent

@@ -1,0 +1,126 @@
+/** Tests how the library and the tools reach a server through its directory. */
+import { chmodSync, chownSync, existsSync, readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
+import { builtLibrary } from '../../support/built-library.ts';
+import { SKEIN } from '../../support/server-command.ts';
+import { type Options, ServerProcess } from '../../support/server-process.ts';
+import { skein } from '../moving/moved-data.ts';
+import { Opener } from './opener.ts';
+import { backgroundDirectory, newDirectory } from './surroundings.ts';
+
+const { createServer } = await builtLibrary();
+
+async function open(options: ServerOptions): Promise<SkeinServer> {
+  const server = await createServer({ ownerTimeout: 120_000, ...options });
+  onTestFinished(() => server.close());
+  return server;
+}
+
+async function programOn(directory: string, options: Options = {}, port?: number): Promise<ServerProcess> {
+  const start = { command: SKEIN, directory, port, options: { appendonly: 'yes', requirepass: 'secret', ...options } };
+  const program = await ServerProcess.start({ ...start, skeinOptions: { workers: 2, shards: 4 } });
+  onTestFinished(() => program.remove());
+  return program;
+}
+
+describe('the library', () => {
+  test('joins the skein program, and waits for its restart instead of taking over', async () => {
+    const dir = newDirectory();
+    const program = await programOn(dir);
+    const { db, url } = await open({ dir, background: true });
+    expect(url).toBe(`redis://:secret@127.0.0.1:${program.port}`);
+    const keys = ['a', 'b', 'c', 'd', 'e'];
+    expect(db.transaction((tx) => keys.map((key) => tx.incr(key)))).toEqual([1, 1, 1, 1, 1]);
+    for (const end of ['stop', 'kill'] as const) {
+      const running = end === 'stop' ? program : await programOn(dir, {}, program.port);
+      await db.async.incr('n');
+      await running[end]();
+    }
+    const waiting = db.async.incr('n');
+    await programOn(dir, {}, program.port);
+    expect([await waiting, db.mget(keys)]).toEqual([3, keys.map(() => '1')]);
+  });
+
+  test('does not change the settings of the program', async () => {
+    const dir = newDirectory();
+    await programOn(dir, { hz: 20 });
+    const application = await Opener.start();
+    await application.run("void (globalThis.warned = new Promise((resolve) => process.on('warning', resolve)))");
+    await application.open({ dir, hz: 30 });
+    expect(await application.run('warned.then(String)')).toContain('hz');
+    expect(await application.run("db.async.call('CONFIG', 'GET', 'hz')")).toEqual({ hz: '20' });
+  });
+
+  test.runIf(process.getuid?.() === 0)('tells a second OS user that it cannot take over, and waits', async () => {
+    const [dir, guest] = [newDirectory(), await Opener.start()];
+    const owner = await Opener.open({ dir });
+    // Load the library's code while its files are readable.
+    await guest.open({ dir });
+    await guest.run('server.close()');
+    await owner.run('server.close()');
+    chownSync(dir, 0, 65534);
+    chmodSync(dir, 0o775);
+    await owner.run('process.umask(0o002), process.setgid(65534)');
+    await owner.open({ dir });
+    await guest.run('process.setgroups([]), process.setgid(65534), process.setuid(65534)');
+    await guest.run("void (globalThis.warned = new Promise((resolve) => process.on('warning', resolve)))");
+    await guest.open({ dir, ownerTimeout: 120_000 });
+    expect(await guest.run('warned.then(String)')).toContain('calls will fail when its owner exits');
+    await owner.run("db.set('k', 'v'), server.close()");
+    const waiting = guest.run("db.get('k')");
+    await owner.open({ dir });
+    expect(await waiting).toBe('v');
+  });
+});
+
+describe('the tools with --dir', () => {
+  const SERVERS = {
+    'an application': (dir: string) => open({ dir, port: false }),
+    'a background server': (dir: string) => open({ dir, background: true }),
+    'the skein program': (dir: string) => programOn(dir),
+    'the skein program without an AOF': (dir: string) => programOn(dir, { appendonly: 'no', save: '3600 1' }),
+  };
+
+  test.for(Object.entries(SERVERS))('reach %s without a password', async ([, start]) => {
+    const [dir, copy] = [backgroundDirectory(), newDirectory()];
+    await start(dir);
+    expect(await skein('cli', '--dir', dir, '-n', '2', 'SET', 'k', 'v')).toEqual({ code: 0, text: 'OK\n' });
+    expect(await skein('health', '--dir', dir)).toMatchObject({ code: 0 });
+    expect(await skein('backup', join(copy, 'dump.rdb'), '--dir', dir)).toMatchObject({ code: 0 });
+    expect(await skein('cli', '--dir', copy, '-n', '2', 'GET', 'k')).toEqual({ code: 0, text: 'v\n' });
+    const { text } = await skein('tune', '--live', '--dir', dir, '--seconds', '1', '--json');
+    expect(JSON.parse(text)).toMatchObject({ checked: expect.arrayContaining(['disk-full']) });
+  });
+
+  test('serve a stopped directory only for skein cli, which keeps its writes', async () => {
+    const dir = newDirectory();
+    await (await open({ dir })).close();
+    const files = readdirSync(dir);
+    expect(await skein('cli', '--dir', dir, 'INCR', 'n')).toEqual({ code: 0, text: '1\n' });
+    expect(readdirSync(dir)).toEqual(files);
+    for (const words of [['health'], ['backup', join(newDirectory(), 'dump.rdb')], ['tune', '--live']])
+      expect(await skein(...words, '--dir', dir)).toEqual({ code: 1, text: expect.stringContaining('no server runs') });
+    expect((await open({ dir })).db.get('n')).toBe('1');
+  });
+
+  test('write a lone RDB file only if its data has changed', async () => {
+    const dir = newDirectory();
+    await (await open({ dir, appendonly: false })).db.async.call('SHUTDOWN', 'SAVE').catch(() => {});
+    const inode = () => statSync(join(dir, 'dump.rdb')).ino;
+    const before = inode();
+    expect([await skein('cli', '--dir', dir, 'DBSIZE'), inode()]).toEqual([{ code: 0, text: '0\n' }, before]);
+    await skein('cli', '--dir', dir, 'SET', 'k', 'v');
+    expect(await skein('cli', '--dir', dir, 'GET', 'k')).toEqual({ code: 0, text: 'v\n' });
+    expect(readdirSync(dir)).toEqual(['dump.rdb']);
+  });
+
+  test('create nothing for a mistyped directory, and refuse an address beside it', async () => {
+    const dir = join(newDirectory(), 'dta');
+    expect(await skein('cli', '--dir', dir, 'PING')).toEqual({ code: 1, text: expect.stringContaining(dir) });
+    expect(existsSync(dir)).toBe(false);
+    for (const tool of ['cli', 'health'])
+      expect((await skein(tool, '--dir', dir, '-p', '1')).text).toContain('cannot be used with --dir');
+  });
+});
