@@ -46,6 +46,11 @@ const WRITING: NamedRuns = {
     `${INSTALL} && node --expose-gc bench/server/library/library.ts`,
   ],
   transactions: ['db.transaction() compared with node:sqlite', 'node bench/server/library/transactions.ts'],
+  'joined-calls': ['the calls of a joined process, compared with ioredis', 'node bench/server/library/joined-calls.ts'],
+  reloads: [
+    'requests and jobs during PM2 reloads and edits under node --watch, compared with the peers',
+    'node test/support/own-packages.ts test/e2e/toolchains && node bench/server/library/reloads.ts',
+  ],
   'embedded-replica': [
     'an HTTP service with an embedded replica, compared with querying a server or using a client-side cache',
     'node bench/server/library/embedded-replica.ts',

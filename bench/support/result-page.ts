@@ -56,6 +56,8 @@ const PUBLISHED: Readonly<Record<string, readonly string[]>> = {
   restart: [],
   library: [],
   transactions: [],
+  'joined-calls': [],
+  reloads: [],
   'embedded-replica': ['One read per request'],
 };
 

@@ -24,6 +24,8 @@ const DURABILITIES: readonly (readonly [Durability, string])[] = [
 ];
 /** The event loop runs after each batch, so that the measurement includes work that a store defers. */
 const TRANSFERS_PER_BATCH = 100;
+/** The warm-up ends at either limit. V8 optimizes code after a number of calls, which takes a slow store longer. */
+const WARM_UP = { transfers: 40_000, ms: 10_000 };
 const CHECKED_ACCOUNTS = 1000;
 
 const { values: options } = parseArgs({
@@ -44,10 +46,10 @@ interface Contender {
   readonly expected: Float64Array;
 }
 
-async function measure({ bank, expected }: Contender): Promise<Stats> {
+async function measure({ bank, expected }: Contender, maxMs = turnMs, maxTransfers = Infinity): Promise<Stats> {
   const began = performance.now();
   let transfers = 0;
-  for (; performance.now() - began < turnMs; transfers += TRANSFERS_PER_BATCH) {
+  for (; performance.now() - began < maxMs && transfers < maxTransfers; transfers += TRANSFERS_PER_BATCH) {
     for (let amount = 1; amount <= TRANSFERS_PER_BATCH; amount++) {
       const from = Math.floor(Math.random() * expected.length);
       const to = Math.floor(Math.random() * expected.length);
@@ -80,8 +82,8 @@ async function compare(durability: Durability, accounts: number): Promise<Map<st
       const bank = name === SQLITE ? banks.openSqlite(common) : await banks.openSkein(common, name, packagePath);
       contenders.push({ name, bank, expected: new Float64Array(accounts).fill(INITIAL_BALANCE) });
     }
-    for (const contender of contenders) await measure(contender); // warm-up
-    const results = await alternate(contenders, rounds, measure);
+    for (const contender of contenders) await measure(contender, WARM_UP.ms, WARM_UP.transfers);
+    const results = await alternate(contenders, rounds, (contender) => measure(contender));
     contenders.forEach(checkBalances);
     return new Map(results.map(([name, { rate }]) => [name, rate]));
   } finally {
@@ -94,8 +96,8 @@ const page = new ResultPage('transactions', 'Transactions compared with node:sql
 page.add(
   '',
   'Transfers per second between random accounts, one at a time. Each transaction has one read and two writes.',
-  `Medians of ${rounds} alternating runs of ${turnMs} ms, with the ratio to ${SQLITE} in parentheses.`,
-  'SQLite checkpoints and AOF rewrites use their default settings. The goal is a ratio of at least 1 in the owner process.',
+  `Medians of ${rounds} alternating runs of ${turnMs} ms, with the ratio to ${SQLITE} in parentheses, after a warm-up of ${WARM_UP.transfers} transfers or ${WARM_UP.ms / 1000} s.`,
+  'SQLite checkpoints and AOF rewrites use their default settings. The goal is a ratio of at least 1 in the owner process, and with `everysec` of 0.25 in a joined process.',
   '',
   tableHead(['durability', 'accounts', SQLITE, ...ROLES, 'goal']),
 );
@@ -108,7 +110,8 @@ for (const [durability, title] of DURABILITIES)
       const rate = rates.get(role);
       return rate === undefined ? '–' : `${whole(rate)} (${(rate / sqlite).toFixed(2)})`;
     });
-    const goal = rates.get('owner')! >= sqlite ? 'met' : '**missed**';
+    const isJoinedFast = durability !== 'everysec' || rates.get('joined process')! >= 0.25 * sqlite;
+    const goal = rates.get('owner')! >= sqlite && isJoinedFast ? 'met' : '**missed**';
     page.add(tableLine([title, whole(accounts), whole(sqlite), ...cells, goal]));
   }
 page.save();

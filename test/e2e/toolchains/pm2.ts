@@ -2,13 +2,12 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { onTestFinished } from 'vitest';
 
 const PM2 = join(import.meta.dirname, 'node_modules/pm2/bin/pm2');
 
 /**
- * Returns a function that runs PM2 commands in `project`. The commands use a private PM2 daemon, which is killed when
- * the test finishes.
+ * Returns a function that runs PM2 commands in `project`. The commands use a private PM2 daemon, which the caller ends
+ * with the command `kill`.
  */
 export function pm2In(project: string, port: number): (...args: string[]) => Promise<unknown> {
   const env = {
@@ -19,8 +18,6 @@ export function pm2In(project: string, port: number): (...args: string[]) => Pro
     PM2_DISCRETE_MODE: 'true',
     PM2_DISABLE_VERSION_CHECK: 'true',
   };
-  const pm2 = (...args: string[]) =>
+  return (...args: string[]) =>
     promisify(execFile)(process.execPath, [PM2, ...args], { cwd: project, env, timeout: 220_000 });
-  onTestFinished(async () => void (await pm2('kill')));
-  return pm2;
 }
