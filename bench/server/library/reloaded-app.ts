@@ -1,6 +1,6 @@
 /**
- * The application of reloads.ts. A request updates a session with node-redis, counts with ioredis, and adds a BullMQ job,
- * which the application also processes. It uses the server at REDIS_URL, or else a background server in ./data.
+ * The application of reloads.ts. A request updates a session with node-redis, counts with ioredis, and adds a BullMQ
+ * job, which the application also processes. It uses the server at REDIS_URL, or else a background server in ./data.
  */
 import { createServer as createHttpServer } from 'node:http';
 import { createRequire } from 'node:module';

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- reloads`: what the users of an application notice of `pm2 reload` and of edits under `node --watch`,
- * with a background server and with the peers. It measures the packed package.
+ * `npm run bench -- reloads`: what the users of an application notice of `pm2 reload` and of edits under `node
+ * --watch`, with a background server and with the peers. It measures the packed package.
  *
  *   --rounds 5    --restarts 10 (in each round)    --megabytes 400
  */
