@@ -67,6 +67,8 @@ export class OwnerConnection implements PooledConnection {
   private readonly queue = new Denque<Call>();
   private batch: Batch | null = null;
   private timer: Timer | null = null;
+  /** True during `run`, which checks the heartbeat itself and so needs no timer. */
+  private isBlocking = false;
   private receiver: { pushes: PushReceiver; wantsBuffers: boolean } | null = null;
   /** The confirmed subscribe request, which is resent to each new owner. */
   private subscription: Outgoing | null = null;
@@ -96,23 +98,21 @@ export class OwnerConnection implements PooledConnection {
         throw error;
       };
     };
+    const outgoing = outgoingOf(request);
     // Poll first, to detect an owner that has exited since the last call. A request that is never sent to that owner
     // cannot have an unknown outcome.
     link.poll();
-    this.add({
-      request: outgoingOf(request),
-      wantsBuffers: request.wantsBuffers,
-      isBatchable: false,
-      resolve,
-      reject,
-    });
     try {
+      this.isBlocking = true;
+      this.add({ request: outgoing, wantsBuffers: request.wantsBuffers, isBatchable: false, resolve, reject });
       link.waitUntil(() => {
         if (result === null) this.checkHeartbeat();
         return result !== null;
       });
     } catch (error) {
       this.failAll(error, error);
+    } finally {
+      this.isBlocking = false;
     }
     return result!();
   }
@@ -175,7 +175,7 @@ export class OwnerConnection implements PooledConnection {
     for (let batch: Batch | null; (batch = this.batch ??= this.nextBatch()) !== null; this.batch = null) {
       try {
         if (batch.steps.next().done) continue;
-        this.timer ??= this.deps.host.every(TICK_MS, () => this.checkHeartbeat()).unref();
+        if (!this.isBlocking) this.timer ??= this.deps.host.every(TICK_MS, () => this.checkHeartbeat()).unref();
         return;
       } catch (error) {
         this.giveUp(batch, error);

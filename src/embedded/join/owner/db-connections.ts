@@ -1,10 +1,10 @@
 /** The owner's end of the `db` connections of joined processes. */
 import type net from 'node:net';
-import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import type { Connection } from '../../../server/net/connection.ts';
 import { SinkSocket } from '../../../server/net/local-socket.ts';
 import { TOO_MANY } from '../../../server/net/refused-connections.ts';
+import { SocketWriter } from '../../../server/net/socket-writer.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { PROCESS } from '../../../storage/shard/shared-memory.ts';
 import { makeOwnClient } from '../../db/own-client.ts';
@@ -31,10 +31,12 @@ export class DbConnections {
   /** Serves a paused socket until it closes. */
   serve(socket: net.Socket, worker: WorkerThread): void {
     const { guard } = worker.host;
+    const writer = new SocketWriter(socket, () => sink.taken(sink.pendingBytes));
     const sink: SinkSocket = new SinkSocket({
       onReplies: (buf, start, end) => {
         try {
-          return socket.write(copyOf(buf, start, end));
+          // Bytes that the writer has copied count as retained too, so that the output limits apply to them.
+          return writer.write(buf, start, end) && writer.pendingBytes === 0;
         } catch (error) {
           if (!isAllocationFailure(error)) throw error;
           worker.control.logAt('warning', 'Disconnecting a joined process: out of memory for its reply');
@@ -63,7 +65,6 @@ export class DbConnections {
     const onEnd = guard(() => connection.onEnd(), undefined);
     const close = guard(() => connection.close(), undefined);
     socket.on('data', guard(onData, undefined)).on('end', onEnd).on('close', close);
-    socket.on('drain', () => sink.taken(sink.pendingBytes));
     socket.resume().write(`+${this.ownerId}\r\n`);
   }
 
