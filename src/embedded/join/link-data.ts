@@ -91,7 +91,8 @@ export class Heartbeat {
   timeoutError(mayHaveRun: boolean): CodedError {
     const text =
       `The process that owns the directory has not responded for ${this.timeoutMs} ms. It has exited or is ` +
-      'suspended, or its event loop is blocked. Set background or ownThread in all processes, or increase ownerTimeout';
+      'suspended, or a long transaction or the code of an owning application blocks it. Increase ownerTimeout. ' +
+      'Against a blocking application, set background or ownThread in all processes';
     if (mayHaveRun) return skeinError('SKEIN_OUTCOME_UNKNOWN', `The call may have run, or may still run. ${text}`);
     return skeinError('SKEIN_OWNER_TIMEOUT', `No data was changed. ${text}`);
   }

@@ -47,6 +47,8 @@ const SUCCESSOR_HEAD_START = 50;
 const MAX_REPLACEMENTS = 3;
 /** How many background processes in a row may be killed before they have loaded the data. */
 const MAX_BACKGROUND_EXITS = 5;
+/** The pause after a failed start doubles up to this time, because each attempt may load all data. */
+const MAX_START_PAUSE_MS = 10_000;
 
 type Warning = Extract<FromLink, { kind: 'warning' }>;
 
@@ -83,7 +85,9 @@ export class LinkThread {
   /** The token of the background server that this process has asked to close. */
   private replacedToken = '';
   private replacements = 0;
+  /** The background processes since the last welcome that have exited while loading, or have failed to start. */
   private backgroundExits = 0;
+  private failedStarts = 0;
   private lock: FileLock | null = null;
   private server: Promise<EmbeddedServer> | null = null;
   private isLoading = false;
@@ -192,7 +196,7 @@ export class LinkThread {
     this.settings = start.settings;
     this.previous = start.previous;
     for (const text of start.warnings) this.warn('SKEIN_OPTION_NOT_APPLIED', text);
-    if (this.welcome?.owner === 'background' && !this.hasOwnerLeft)
+    if (this.welcome?.owner === 'background' && !this.hasOwnerLeft && this.failedStarts === 0)
       this.warn('SKEIN_SERVER_FAILED', 'its background server was killed or has failed, and is started again');
     const inheritance: Inheritance = {
       location,
@@ -201,7 +205,8 @@ export class LinkThread {
       isPortClosed: this.data.portWish === 'none',
       preferredPort: this.url.inherited || (this.welcome?.owner === 'background' ? this.welcome.port : 0),
     };
-    this.isLoading = true;
+    // After a failed start, calls time out instead of waiting for each further attempt.
+    this.isLoading = this.failedStarts === 0;
     if (idleTimeoutMs === undefined) await this.runServer(lock, inheritance);
     else await this.startBackground(lock, inheritance, idleTimeoutMs);
     this.isLoading = false;
@@ -240,9 +245,13 @@ export class LinkThread {
   private async startBackground(lock: FileLock, inheritance: Inheritance, idleTimeoutMs: number): Promise<void> {
     try {
       await startBackground({ kind: 'start', inheritance, idleTimeoutMs }, lock, this.log);
-      this.backgroundExits = 0;
     } catch (error) {
-      if (!(error instanceof BackgroundExit) || ++this.backgroundExits === MAX_BACKGROUND_EXITS) throw error;
+      if (error instanceof BackgroundExit && ++this.backgroundExits < MAX_BACKGROUND_EXITS) return;
+      if (!this.hasJoined) throw error;
+      // The cause may pass, as when another program has taken the port, so a running application keeps trying.
+      this.isLoading = false;
+      await this.onRefusal(`${this.data.location.dir}: ${(error as Error).message}`);
+      await this.host.pause(Math.min(2 ** this.failedStarts++ * TICK_MS, MAX_START_PAUSE_MS));
     }
   }
 
@@ -303,7 +312,11 @@ export class LinkThread {
 
   private async onWelcome(endpoint: Endpoint, welcome: Welcome): Promise<void> {
     const { url, data, host } = this;
+    const { inherited } = url;
     if (!this.isEnding) await url.update(welcome);
+    if (inherited !== 0 && url.port !== inherited && url.port !== 0 && this.endpoint === null)
+      this.warn('SKEIN_OPTION_NOT_APPLIED', `port ${inherited} was not available, so url now has port ${url.port}`);
+    this.backgroundExits = this.failedStarts = 0;
     if (this.endpoint === null) this.hasOwnerLeft = false;
     this.endpoint = endpoint;
     this.welcome = welcome;

@@ -181,7 +181,7 @@ export class SharedSettings {
     const critical = changes.filter(([name, value]) => this.isCritical(name, value));
     const reason = await this.apply(critical, target);
     if (reason !== null)
-      return { refusal: `${notApplied(critical, reason)}. Stop all processes that use the directory to change it` };
+      return { refusal: `${notApplied(critical, reason)}. The running server must stop before it can change` };
     const others = changes.filter((change) => !critical.includes(change));
     const warnings: string[] = [];
     // Try the remaining settings in one CONFIG SET first, because settings such as maxmemory and maxmemory-policy

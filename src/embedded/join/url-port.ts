@@ -21,7 +21,9 @@ export class UrlPort {
   private readonly forwarding: ForwardingPort;
   /** Whose port it is. */
   private origin: 'own' | 'background' | 'program' = 'own';
-  /** True while the owner does not listen on the port of an earlier background server. */
+  /** The first port of a background server in `url`, to which the application's clients reconnect. */
+  private knownPort = 0;
+  /** True while the owner does not listen on `knownPort`. */
   private isOrphaned = false;
 
   /** `network` is this process's network namespace. */
@@ -41,7 +43,9 @@ export class UrlPort {
     if (wish === 'none' || (wish === 'default' && isClosed)) return this.use('own', LOOPBACK, 0);
     if (this.origin === 'own' && this.port !== 0) return;
     if (this.origin === 'background') {
-      this.isOrphaned = !isReachable || port !== this.port;
+      // Another program may have the old port, so the URL and its password follow a server that has moved.
+      if (isReachable && owner !== 'application') [this.host, this.port] = [host, port];
+      this.isOrphaned = !isReachable || port !== this.knownPort;
       return this.isOrphaned ? this.adoptOrphan() : this.forwarding.stopListening();
     }
     if (isReachable && owner !== 'application') return this.use(owner, host, port);
@@ -53,7 +57,7 @@ export class UrlPort {
   async adoptOrphan(): Promise<void> {
     if (!this.isOrphaned || this.forwarding.isListening) return;
     try {
-      await this.forwarding.listen(this.port);
+      await this.forwarding.listen(this.knownPort);
       if (!this.isOrphaned) this.forwarding.stopListening();
     } catch (error) {
       if (!isSystemError(error)) throw error;
@@ -79,6 +83,6 @@ export class UrlPort {
 
   private use(origin: UrlPort['origin'], host: string, port: number): void {
     this.forwarding.stopListening();
-    [this.origin, this.host, this.port] = [origin, host, port];
+    [this.origin, this.host, this.port, this.knownPort] = [origin, host, port, port];
   }
 }

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { fileText } from '../../config/typed-files.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
+import { pause } from '../../env/pauses.ts';
 import { askPassword } from './ask-password.ts';
 import { type CliOptions, parseCliOptions } from './cli-options.ts';
 import { CLI_USAGE } from './cli-usage.ts';
@@ -14,6 +15,10 @@ import { systemReason, UsageError } from './option-values.ts';
 import { pipeInput } from './pipe-mode.ts';
 import { findBigKeys, listKeys } from './scanned-keys.ts';
 import { LinkError } from './server-link.ts';
+
+/** How often, and at which interval, --dir looks for a server whose directory is locked. */
+const LOCK_ATTEMPTS = 50;
+const RETRY_MS = 100;
 
 const terminal: Console = {
   print: (bytes) => process.stdout.write(bytes, 'latin1'),
@@ -39,8 +44,8 @@ export async function runCli(args: readonly string[]): Promise<number> {
       terminal.warn(
         "Warning: Using a password with '-a' or '-u' option on the command line interface may not be safe.",
       );
-    if (!(await isStoppedDirectory(options))) return await runMode(options);
-    return await (await import('./stopped-directory.ts')).whileServing(options.socket, () => runMode(options));
+    const usesDirectory = options.isDirectory && options.mode !== 'help' && options.mode !== 'version';
+    return await (usesDirectory ? runOnDirectory(options) : runMode(options));
   } catch (error) {
     if (!(error instanceof UsageError || error instanceof CommandFailed || error instanceof LinkError)) throw error;
     terminal.warn(error.message);
@@ -48,17 +53,22 @@ export async function runCli(args: readonly string[]): Promise<number> {
   }
 }
 
-/** Returns true if the options name a directory on which no server runs. Any other failure is reported later. */
-async function isStoppedDirectory({ isDirectory, socket, mode }: CliOptions): Promise<boolean> {
-  if (!isDirectory || mode === 'help' || mode === 'version') return false;
+/** Waits while the directory's server is loading, and serves the directory if it has none. */
+async function runOnDirectory(options: CliOptions): Promise<number> {
   const { connectToDirectory, DirectoryError } = await import('../../embedded/join/tool-connection.ts');
-  return connectToDirectory(socket).then(
-    (connection) => {
-      connection.destroy();
-      return false;
-    },
-    (error: unknown) => error instanceof DirectoryError && error.reason === 'no server',
-  );
+  for (let attempts = 0; attempts < LOCK_ATTEMPTS; await pause(RETRY_MS)) {
+    const probe = await connectToDirectory(options.socket).catch(
+      (error) => error instanceof DirectoryError && error.reason,
+    );
+    // Stay connected, because another CLI stops serving when its last visitor has left. `runMode` reports failures.
+    if (typeof probe === 'object') return runMode(options).finally(() => probe.destroy());
+    if (probe === 'loading') continue;
+    if (probe !== 'no server') return runMode(options);
+    const status = await (await import('./stopped-directory.ts')).whileServing(options.socket, () => runMode(options));
+    if (status !== null) return status;
+    attempts++;
+  }
+  throw new LinkError(`${options.socket} is in use by a server that does not answer, or by an older version.`);
 }
 
 async function runMode(options: CliOptions): Promise<number> {

@@ -1,54 +1,77 @@
 /** `skein cli --dir` for a directory on which no server runs: the CLI serves it itself while it works. */
 import { join, resolve } from 'node:path';
-import type { Db } from '../../embedded/db/db-api.ts';
 import { startInThisThread } from '../../embedded/embedded-server.ts';
-import type { CodedError } from '../../embedded/errors.ts';
-import { lockOwnership, TOOLS_ONLY } from '../../embedded/join/ipc-path.ts';
+import { lockOwnership } from '../../embedded/join/ipc-path.ts';
+import type { BackgroundEvents } from '../../embedded/join/owner/ipc-server.ts';
 import { startError } from '../../embedded/start-checks.ts';
 import { systemFiles } from '../../env/files.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { LinkError } from './server-link.ts';
 
-const [JOURNAL, SNAPSHOT] = ['appendonlydir', 'dump.rdb'];
+const JOURNAL = 'appendonlydir';
 
-async function saveIfChanged(db: Db): Promise<void> {
-  try {
-    const info = String(await db.async.call('INFO', 'persistence'));
-    if (!/^rdb_changes_since_last_save:0\r/m.test(info)) await db.async.call('SAVE');
-  } catch (error) {
-    // The user has sent SHUTDOWN, and decided about saving.
-    if ((error as CodedError).code !== 'SKEIN_SERVER_CLOSED') throw error;
+/**
+ * Returns why the CLI must not serve the directory, or null. It does not know the server's settings, so it opens only
+ * what the defaults would have written. In any other directory its writes could be lost, or prevent the next start.
+ */
+function obstacleIn(dir: string): string | null {
+  const has = (...names: string[]): boolean => systemFiles.exists(join(dir, ...names));
+  if (has('raft', 'identity')) return "it is a Raft member's directory";
+  if (has('nodes.conf')) return "it is a cluster node's directory";
+  if (!has(JOURNAL, TOP_MANIFEST)) return `it has no ${JOURNAL} that Skein has written`;
+  return has(JOURNAL, 'shard-0', 'appendonly.aof.manifest') ? null : 'its AOF lacks the default appendfilename';
+}
+
+/** Keeps the server for other tools that have connected, but not if an application wants the directory. */
+class Visitors implements BackgroundEvents {
+  readonly givesWay = true;
+  readonly replaced = Promise.withResolvers<void>();
+  private onGone: (() => void) | null = null;
+  private present = 0;
+
+  onPresence(count: number): void {
+    this.present = count;
+    if (count === 0) this.onGone?.();
+  }
+
+  onIdleTimeout(): void {}
+
+  onReplace(): void {
+    this.replaced.resolve();
+  }
+
+  untilGone(): Promise<void> {
+    return new Promise((resolve) => (this.present === 0 ? resolve() : (this.onGone = resolve)));
   }
 }
 
 /**
- * Loads the directory's AOF, or else its RDB file, and runs `use`. An application can join meanwhile, and takes over
- * afterwards. An RDB file is written only if its data has changed. Rejects with a LinkError if the server fails.
+ * Loads the directory's AOF, and runs `use`. Resolves with null if another process has locked the directory first.
+ * Rejects with a LinkError if the server fails.
  */
-export async function whileServing(given: string, use: () => Promise<number>): Promise<number> {
-  const dir = resolve(given);
-  const fail = (error: unknown): never => {
-    throw new LinkError(`${given}: ${(startError(error) as Error).message}`);
+export async function whileServing(given: string, use: () => Promise<number>): Promise<number | null> {
+  const location = { dir: resolve(given), name: JOURNAL };
+  const failure = (context: string) => (error: unknown) => {
+    throw new LinkError(`${given}: ${context}${(startError(error) as Error).message}`);
   };
-  const has = (...names: string[]) => Promise.try(() => systemFiles.exists(join(dir, ...names))).catch(fail);
-  const appendonly = await has(JOURNAL, TOP_MANIFEST);
-  // Skein would convert the AOF of Redis, which may be running there.
-  if (!appendonly && ((await has(JOURNAL)) || !(await has(SNAPSHOT))))
-    throw new LinkError(`No server runs on ${given}, and it has neither Skein's ${JOURNAL} nor only a ${SNAPSHOT}.`);
-  const location = { dir, name: appendonly ? JOURNAL : SNAPSHOT + TOOLS_ONLY };
-  const lock = await Promise.try(lockOwnership, location).catch(fail);
-  if (lock === null) throw new LinkError(`${given} is in use by a server that is starting, or by an older version.`);
-  try {
-    // Passing `inherited` skips the rewrite at startup, which would make every look at the data slow.
-    const own = { location, inherited: [], isPortClosed: false };
-    const server = await startInThisThread({ dir, appendonly, port: false }, own).catch(fail);
-    try {
-      return await use();
-    } finally {
-      if (!appendonly) await saveIfChanged(server.db).catch(fail);
-      await server.close().catch(fail);
-    }
-  } finally {
-    lock.release();
-  }
+  const obstacle = await Promise.try(obstacleIn, location.dir).catch(failure(''));
+  if (obstacle !== null) throw new LinkError(`No server runs on ${given}, and skein cli cannot open it: ${obstacle}.`);
+  const lock = await Promise.try(lockOwnership, location).catch(failure(''));
+  if (lock === null) return null;
+  const visitors = new Visitors();
+  // Passing `inherited` skips the rewrite at startup, which would make every look at the data slow.
+  const own = { location, inherited: [], isPortClosed: false, background: visitors };
+  const server = await startInThisThread({ dir: location.dir, port: false }, own)
+    .catch((error) => {
+      lock.release();
+      throw error;
+    })
+    .catch(failure('skein cli knows only the default settings, so start its server before you repair anything. '));
+  const using = use();
+  const isOver = Promise.allSettled([using]).then(() => visitors.untilGone());
+  await Promise.race([isOver, visitors.replaced.promise, server.closed.catch(() => {})]);
+  await Promise.all([server.close(), server.closed])
+    .finally(() => lock.release())
+    .catch(failure(''));
+  return using;
 }

@@ -1,5 +1,7 @@
 /** Tests the option `background`, with which the owner of a directory outlives the application. */
+import { once } from 'node:events';
 import { cpSync, globSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import net from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -9,6 +11,7 @@ import { isNewer } from '../../../src/embedded/join/background/background-option
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
 import { isAlive, serverPidOf } from '../../support/background-server.ts';
 import { builtLibrary } from '../../support/built-library.ts';
+import { freePort } from '../../support/free-port.ts';
 import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { Opener } from './opener.ts';
@@ -105,6 +108,26 @@ describe('a background server', () => {
     expect(await client.config('GET', 'hz')).toContain('33');
     expect([pid, process.pid]).not.toContain(pidOf(server));
     expect(warnings).toEqual(signal === 'SIGKILL' ? ['SKEIN_SERVER_FAILED'] : []);
+  });
+
+  test.for([false, true])('recovers when another program has taken its port (explicit: %s)', async (isExplicit) => {
+    const dir = backgroundDirectory();
+    const application = await Opener.open({ dir, ...BACKGROUND, ...(isExplicit ? { port: await freePort() } : {}) });
+    const [pid, port] = [(await serverPidOf(dir))!, await application.run('server.port')];
+    await application.run("void (globalThis.warnings = '', process.on('warning', (one) => (warnings += one)))");
+    application.child.kill('SIGSTOP');
+    process.kill(pid, 'SIGKILL');
+    await exitOf(pid);
+    const other = net.createServer();
+    onTestFinished(() => void other.close());
+    const isTaken = () => once(other.listen(Number(port), '127.0.0.1'), 'listening').then(Boolean, () => false);
+    await waitUntil('the port', isTaken);
+    application.child.kill('SIGCONT');
+    await waitUntil('the warning', async () => String(await application.run('warnings')).includes(String(port)));
+    other.close();
+    expect(await application.run("db.incr('n')")).toBe(1);
+    const actual = Number(/tcp_port:(\d+)/.exec(String(await application.run("db.call('INFO')")))![1]);
+    expect([await application.run('server.port'), actual === port]).toEqual([actual, isExplicit]);
   });
 
   test('is replaced by a newer package but not by an older one, while the older one keeps writing', async () => {

@@ -1,5 +1,7 @@
 /** Tests how the library and the tools reach a server through its directory. */
-import { chmodSync, chownSync, existsSync, readdirSync, statSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, chownSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
@@ -89,7 +91,7 @@ describe('the tools with --dir', () => {
     expect(await skein('cli', '--dir', dir, '-n', '2', 'SET', 'k', 'v')).toEqual({ code: 0, text: 'OK\n' });
     expect(await skein('health', '--dir', dir)).toMatchObject({ code: 0 });
     expect(await skein('backup', join(copy, 'dump.rdb'), '--dir', dir)).toMatchObject({ code: 0 });
-    expect(await skein('cli', '--dir', copy, '-n', '2', 'GET', 'k')).toEqual({ code: 0, text: 'v\n' });
+    expect((await open({ dir: copy })).db.withDatabase(2).get('k')).toBe('v');
     const { text } = await skein('tune', '--live', '--dir', dir, '--seconds', '1', '--json');
     expect(JSON.parse(text)).toMatchObject({ checked: expect.arrayContaining(['disk-full']) });
   });
@@ -105,15 +107,39 @@ describe('the tools with --dir', () => {
     expect((await open({ dir })).db.get('n')).toBe('1');
   });
 
-  test('write a lone RDB file only if its data has changed', async () => {
+  test('run at the same time on a stopped directory', async () => {
     const dir = newDirectory();
-    await (await open({ dir, appendonly: false })).db.async.call('SHUTDOWN', 'SAVE').catch(() => {});
-    const inode = () => statSync(join(dir, 'dump.rdb')).ino;
-    const before = inode();
-    expect([await skein('cli', '--dir', dir, 'DBSIZE'), inode()]).toEqual([{ code: 0, text: '0\n' }, before]);
-    await skein('cli', '--dir', dir, 'SET', 'k', 'v');
-    expect(await skein('cli', '--dir', dir, 'GET', 'k')).toEqual({ code: 0, text: 'v\n' });
-    expect(readdirSync(dir)).toEqual(['dump.rdb']);
+    await (await open({ dir })).close();
+    const results = await Promise.all([1, 2, 3].map(() => skein('cli', '--dir', dir, 'INCR', 'n')));
+    expect(results.map(({ text }) => text).sort()).toEqual(['1\n', '2\n', '3\n']);
+  });
+
+  test('leave a stopped directory to an application, which gets its own settings', async () => {
+    const dir = backgroundDirectory();
+    await (await open({ dir })).close();
+    const cli = spawn(SKEIN.program, [...SKEIN.args, 'cli', '--dir', dir]);
+    onTestFinished(() => void cli.kill());
+    const run = async (line: string) =>
+      String((await Promise.all([once(cli.stdout, 'data'), cli.stdin.write(line)]))[0]);
+    expect(await run('INCR n\n')).toBe('1\n');
+    const { db, port } = await open({ dir, background: true, databases: 32 });
+    expect([db.incr('n'), db.withDatabase(20).incr('n')]).toEqual([2, 1]);
+    expect(db.call('INFO', 'server')).toContain(`tcp_port:${port}\r`);
+    expect(await run('INCR n\n')).toBe('3\n');
+  });
+
+  test.for<[Options, string]>([
+    [{ appenddirname: 'aof', save: '3600 1' }, 'no appendonlydir'],
+    [{ appendonly: 'no', save: '3600 1' }, 'no appendonlydir'],
+    [{ appendfilename: 'my.aof' }, 'appendfilename'],
+    [{ 'cluster-enabled': 'yes' }, 'cluster node'],
+  ])('refuse a stopped directory that was written with %j', async ([options, reason]) => {
+    const dir = newDirectory();
+    await (await programOn(dir, options)).stop();
+    expect(await skein('cli', '--dir', dir, 'SET', 'k', 'v')).toEqual({
+      code: 1,
+      text: expect.stringContaining(reason),
+    });
   });
 
   test('create nothing for a mistyped directory, and refuse an address beside it', async () => {

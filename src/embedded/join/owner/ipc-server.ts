@@ -40,14 +40,19 @@ import { Gateway } from './gateway.ts';
 import { serveTransactions } from './socket-transactions.ts';
 
 /** The operator of the `skein` program decides its settings. */
-const NO_CONFIG_SET: ConfigSet = async () => 'the skein program that serves it has its own configuration';
+const NO_CONFIG_SET: ConfigSet = async () =>
+  'the skein program that serves it has its own configuration, so omit the option or change that configuration';
 
-/** What the IPC server tells a background process. */
+/** What the IPC server tells an owner without an application: a background process, or `skein cli`. */
 export interface BackgroundEvents {
+  /**
+   * If true, no process is admitted, because it would inherit settings that nobody has chosen. It replaces the server.
+   */
+  readonly givesWay?: boolean;
   /** Called when a process or a tool has come or gone, with the number of those that are connected. */
   onPresence(count: number): void;
   onIdleTimeout(ms: number): void;
-  /** Called when a process with a newer package wants to start its own server. */
+  /** Called when a process, such as one with a newer package, wants to start its own server. */
   onReplace(): void;
 }
 
@@ -234,6 +239,7 @@ export class IpcServer {
         ? await this.askForProof(socket)
         : 'it is in use by an incompatible version of skein-server';
     if (typeof proved === 'string') return sendMessage(socket, { kind: 'refusal', text: proved });
+    if (this.background?.givesWay) return this.background.onReplace();
     this.whenServing(socket, (served) => this.host.watch(this.admit(socket, proved, served)));
     socket.on('drain', () => this.joiners.has(socket) && this.enter(() => this.sendWelcomes()));
     for (let message: ToOwner | null; (message = await nextMessage<ToOwner>(socket)) && !socket.writableNeedDrain;) {
