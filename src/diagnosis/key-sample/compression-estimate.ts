@@ -10,7 +10,7 @@ import { numberOf, type ServerSample } from '../interval.ts';
 import { databasesOf, RandomKeys, type RunCommands, type SampledKey } from './random-keys.ts';
 
 /** The memory of the longest string that is compressed, with a margin for its key and for rounding. */
-const MAX_STRING_BYTES = MAX_COMPRESSED_STRING_BYTES + (128 << 10);
+export const MAX_STRING_BYTES = MAX_COMPRESSED_STRING_BYTES + (128 << 10);
 const HANDLE_BYTES = 4;
 
 /** A sampled key, and the memory that it would use with compression. */
@@ -31,10 +31,11 @@ function compressedBytesOf({ name, bytes, mayExpire }: SampledKey, storedBytes: 
 
 /**
  * Returns a saving for each key, in the order of `keys`. The compressor learns as it does in a server, so each value
- * is compressed with a dictionary of earlier values, and never with one that contains the value itself. Without
- * `hasDictionaries`, each value is compressed by itself.
+ * is compressed with a dictionary of earlier values, and never with one that contains the value itself. If `info` says
+ * that the server uses no dictionaries, each value is compressed by itself.
  */
-async function savingsOf(keys: AsyncIterable<SampledKey>, hasDictionaries: boolean): Promise<KeySaving[]> {
+export async function savingsOf(keys: AsyncIterable<SampledKey>, info: ServerSample['info']): Promise<KeySaving[]> {
+  const hasDictionaries = info.get('compression_dictionary_scope') !== 'none';
   const compressor = new StringCompressor(createDictionaryMemory());
   const savings: KeySaving[] = [];
   for await (const key of keys) {
@@ -87,6 +88,6 @@ export async function estimateCompression(
   info: ServerSample['info'],
 ): Promise<CompressionAdvice | null> {
   const keys = new RandomKeys(run, info, MAX_STRING_BYTES).draw();
-  const savings = await savingsOf(keys, info.get('compression_dictionary_scope') !== 'none');
+  const savings = await savingsOf(keys, info);
   return savings.length === 0 ? null : adviseCompression(info, extrapolate(savings, info));
 }

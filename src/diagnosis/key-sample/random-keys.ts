@@ -21,6 +21,8 @@ export type RunCommands = (commands: readonly Words[]) => Promise<Reply[]>;
 /** The server has replied with an error, for example because the user may not read all keys. */
 export class SampleRefusedError extends Error {}
 
+type KeyTest = (name: string, db: number) => boolean;
+
 interface Database {
   readonly index: number;
   readonly keys: number;
@@ -57,11 +59,16 @@ export class RandomKeys {
   private readonly run: RunCommands;
   private readonly info: ServerSample['info'];
   private readonly maxStringBytes: number;
+  private readonly accepts: KeyTest;
   private readonly seen = new Set<string>();
   private selected = 0;
 
-  /** `info` has the default sections of INFO. A string that uses more than `maxStringBytes` is not read. */
-  constructor(run: RunCommands, info: ServerSample['info'], maxStringBytes: number) {
+  /**
+   * `info` has the default sections of INFO. A string that uses more than `maxStringBytes` is not read. `accepts` is
+   * called once for each distinct key that is drawn, and a key that it rejects is skipped.
+   */
+  constructor(run: RunCommands, info: ServerSample['info'], maxStringBytes: number, accepts: KeyTest = () => true) {
+    this.accepts = accepts;
     this.run = run;
     this.info = info;
     this.maxStringBytes = maxStringBytes;
@@ -104,7 +111,7 @@ export class RandomKeys {
       const { kind, text: name } = names[i];
       if (kind === 'nil' || this.seen.has(`${db} ${name}`)) return [];
       this.seen.add(`${db} ${name}`);
-      return { db, name, mayExpire: 2 * expires > keys };
+      return this.accepts(name, db) ? { db, name, mayExpire: 2 * expires > keys } : [];
     });
   }
 

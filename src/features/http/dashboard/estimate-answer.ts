@@ -1,50 +1,63 @@
-/** Serves `/compression-estimate`. The estimate runs in the server, because browsers lack its codecs. */
-import { copyOf } from '../../../../native-free-shm/bytes.ts';
+/**
+ * The estimates that need a sample of random keys: the gain of compression, and the memory by key prefix. They run in
+ * the server, because browsers lack its codecs.
+ */
 import { actualCompression } from '../../../diagnosis/compression-advice.ts';
-import { estimateCompression } from '../../../diagnosis/key-sample/compression-estimate.ts';
-import { type RunCommands, SampleRefusedError } from '../../../diagnosis/key-sample/random-keys.ts';
-import { setImmediate } from '../../../env/real-time.ts';
-import { type Reply, ReplyDecoder } from '../../../resp/reply-decoder.ts';
+import type { ServerSample } from '../../../diagnosis/interval.ts';
+import {
+  estimateCompression,
+  MAX_STRING_BYTES,
+  savingsOf,
+} from '../../../diagnosis/key-sample/compression-estimate.ts';
+import { databasesOf, RandomKeys, type RunCommands } from '../../../diagnosis/key-sample/random-keys.ts';
 import type { HttpExchange } from '../http-exchange.ts';
 import { InfoFields } from './page/server-snapshot.ts';
+import { groupByPrefix, type PrefixMemory } from './prefix-memory.ts';
+import { commandsOf, lastReply, RefusedError, sendOutcome } from './user-commands.ts';
+import { denialIn, ReadableKeys } from './user-rights.ts';
 
 /** The memory of one estimate: its compressor, the names of its keys, and one pipeline of values. */
 const RESERVED_BYTES = 8 << 20;
 
-/** Returns a function that runs commands as the user of the request. */
-function commandsOf({ client }: HttpExchange): RunCommands {
-  return (commands) =>
-    new Promise((resolve, reject) => {
-      const decoder = new ReplyDecoder();
-      const replies: Reply[] = [];
-      const binary = commands.map((words) => words.map((word) => Buffer.from(word, 'latin1')));
-      client.run(binary, {
-        onReplies(buf, start, end) {
-          decoder.push(copyOf(buf, start, end));
-          for (let reply = decoder.next(); reply !== null; reply = decoder.next()) replies.push(reply);
-          // Continue in a later event loop turn, so that the worker serves its other clients between the pipelines.
-          if (replies.length === commands.length) setImmediate(() => resolve(replies));
-          return true;
-        },
-        onClosed: () => reject(new Error('the server has closed the connection')),
-      });
-    });
+/** Reserves the memory of an estimate, and reads INFO. Throws RefusedError. */
+async function beginEstimate(exchange: HttpExchange): Promise<{ run: RunCommands; info: ServerSample['info'] }> {
+  if (!exchange.client.reserve(exchange, RESERVED_BYTES)) throw new RefusedError('OOM too many estimates are running');
+  const run = commandsOf(exchange);
+  return { run, info: new InfoFields((await lastReply(run, [['INFO', 'all']])).text).fields };
 }
 
-/** Sends `{ advice }`, which is null if the server has no keys, or status 400 with the error of a refused command. */
-export async function answerEstimate(exchange: HttpExchange): Promise<void> {
-  if (!exchange.client.reserve(exchange, RESERVED_BYTES)) return;
-  const run = commandsOf(exchange);
-  const [{ kind, text }] = await run([['INFO', 'all']]);
-  if (kind === 'error') return exchange.fail(400, text);
-  const info = new InfoFields(text).fields;
-  try {
-    exchange.sendJson(
-      200,
-      JSON.stringify({ advice: actualCompression(info) ?? (await estimateCompression(run, info)) }),
-    );
-  } catch (error) {
-    if (!(error instanceof SampleRefusedError)) throw error;
-    exchange.fail(400, error.message);
-  }
+/**
+ * Serves `/compression-estimate`. Sends `{ advice }`, which is null if the server has no keys, or status 400 with the
+ * error of a refused command.
+ */
+export function answerEstimate(exchange: HttpExchange): Promise<void> {
+  return sendOutcome(exchange, async () => {
+    const { run, info } = await beginEstimate(exchange);
+    return { advice: actualCompression(info) ?? (await estimateCompression(run, info)) };
+  });
+}
+
+/**
+ * Samples the keys that the user may read, within SAMPLE_LIMITS. If compression is on, it reads no values. Throws
+ * RefusedError or SampleRefusedError.
+ */
+export async function prefixMemoryOf(exchange: HttpExchange): Promise<PrefixMemory> {
+  const { session } = exchange.client;
+  const { run, info: all } = await beginEstimate(exchange);
+  const denied = databasesOf(all).filter(({ index }) => denialIn(session, ['RANDOMKEY'], index) !== null);
+  const info = new Map(all);
+  for (const { index } of denied) info.delete(`db${index}`);
+  const isCompressed = actualCompression(info) !== null;
+  const readable = new ReadableKeys(session);
+  let [drawn, accepted] = [0, 0];
+  const keys = new RandomKeys(run, info, isCompressed ? 0 : MAX_STRING_BYTES, (name, db) => {
+    const isReadable = readable.has(name, db);
+    drawn++;
+    accepted += Number(isReadable);
+    return isReadable;
+  });
+  const sample = await savingsOf(keys.draw(), info);
+  const total = databasesOf(info).reduce((sum, db) => sum + db.keys, 0);
+  const readableKeys = (total * accepted) / Math.max(1, drawn);
+  return { ...groupByPrefix(sample, readableKeys), sampledKeys: sample.length, isCompressed };
 }
