@@ -6,6 +6,7 @@ import type { Argument, RespClient } from '../../support/resp-client.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { CHROMIUM } from './chromium.ts';
 import { DashboardTests } from './dashboard-browser.ts';
+import { answer, details } from './key-page.ts';
 
 describeWith([CHROMIUM], 'the key browser', () => {
   const tests = new DashboardTests();
@@ -24,14 +25,6 @@ describeWith([CHROMIUM], 'the key browser', () => {
   afterAll(() => tests.end());
 
   const openKey = (key: string) => tests.open(`${address}?key=${encodeURIComponent(key)}`);
-  const details = (page: Page) => page.getByRole('region').last();
-  /** Fills the fields of the dialog, and presses its button. */
-  const answer = async (page: Page, button: string, ...values: string[]) => {
-    const dialog = page.getByRole('dialog');
-    for (const [i, value] of values.entries()) await dialog.getByRole('textbox').nth(i).fill(value);
-    await dialog.getByRole('button', { name: button, exact: true }).click();
-    await dialog.waitFor({ state: 'detached' });
-  };
 
   test('shows the values of every data type', async () => {
     const shown: readonly [type: string, create: Argument[], texts: string[]][] = [
@@ -42,9 +35,9 @@ describeWith([CHROMIUM], 'the key browser', () => {
       ['zset', ['ZADD', 'a-zset', '1.5', 'one'], ['1 member', 'one', '1.5']],
       ['stream', ['XADD', 'a-stream', '1-1', 'colour', 'green'], ['1 entry', '1-1', 'colour: green']],
       ['array', ['ARSET', 'an-array', '9007199254740993', 'far'], ['1 element', '9007199254740993', 'far']],
-      ['vectorset', ['VADD', 'a-vector-set', 'VALUES', 2, 1, 0, 'east'], ['1 element', 'east']],
-      ['trietype0', ['FT.SUGADD', 'a-dictionary', 'Oslo', 1, 'PAYLOAD', 'north'], ['1 suggestion', 'Oslo', 'north']],
-      ['ReJSON-RL', ['JSON.SET', 'a-document', '$', '{"id":9007199254740993}'], ['"id": 9007199254740993']],
+      ['vector set', ['VADD', 'a-vector-set', 'VALUES', 2, 1, 0, 'east'], ['1 element', 'east']],
+      ['suggestions', ['FT.SUGADD', 'a-dictionary', 'Oslo', 1, 'PAYLOAD', 'north'], ['1 suggestion', 'Oslo', 'north']],
+      ['JSON', ['JSON.SET', 'a-document', '$', '{"id":9007199254740993}'], ['"id": 9007199254740993']],
     ];
     for (const [, create] of shown) await client.must(...create);
     const page = await tests.open(address);
@@ -255,6 +248,21 @@ describeWith([CHROMIUM], 'the key browser', () => {
     await client.must(...write(1.5));
     await answer(page, 'Save');
     expect(String(await client.must(...read))).toBe('777');
+  });
+
+  test('expands a long stream entry, and an entry with many fields', async () => {
+    await client.must('XADD', 'events', 1, 'text', `${'x'.repeat(5000)}the end`);
+    await client.must('XADD', 'events', 2, ...Array.from({ length: 30 }, (_, i) => [`field${i}`, i]).flat());
+    const page = await openKey('events');
+    for (const [id, hidden] of [
+      ['1-0', 'the end'],
+      ['2-0', 'field29: 29'],
+    ]) {
+      const row = page.getByRole('row', { name: id });
+      expect(await row.textContent()).not.toContain(hidden);
+      await row.getByRole('button', { name: 'Show all' }).click();
+      await row.getByText(hidden).waitFor();
+    }
   });
 
   test('pages through a long list', async () => {

@@ -18,7 +18,8 @@ export function bytesOfText(text: string): Bytes {
   return bytesOfArray(encoder.encode(text));
 }
 
-function bytesOfArray(array: Uint8Array): Bytes {
+/** Returns a string with one character for each element of the array. */
+export function bytesOfArray(array: Uint8Array): Bytes {
   let bytes = '';
   for (let at = 0; at < array.length; at += CHUNK) bytes += String.fromCharCode(...array.subarray(at, at + CHUNK));
   return bytes;
@@ -46,6 +47,14 @@ export function shownBytes(bytes: Bytes): string {
   const text = textOfBytes(bytes);
   if (text !== null) return text.replace(NON_PRINTABLE, escapeCharacter);
   return bytes.replace(/[^\x20-\x7e]/g, (byte) => SHORT[byte] ?? hexEscape(byte));
+}
+
+/** Matches the spaces that cannot be seen or counted: at either end, in a run, and all others than U+0020. */
+const HIDDEN_SPACE = /^ | $| (?= )|(?<= ) |(?! )\p{Zs}/gu;
+
+/** Like `shownBytes`, but also escapes the spaces by which two names could differ unnoticed (`\x20`). */
+export function shownName(bytes: Bytes): string {
+  return shownBytes(bytes).replace(HIDDEN_SPACE, escapeCharacter);
 }
 
 /**

@@ -1,9 +1,9 @@
-import { type Bytes, shownBytes } from './byte-string.ts';
+import { type Bytes, shownName } from './byte-string.ts';
 import { addressOf } from './view-route.ts';
 
 /** Shows the name of a key as a link to its value. */
 export function KeyLink({ db = 0, name, isCurrent = false }: { db?: number; name: Bytes; isCurrent?: boolean }) {
-  const shown = shownBytes(name);
+  const shown = shownName(name);
   return (
     <a
       class="key"

@@ -1,4 +1,4 @@
-/** Formats numbers for display, with three significant digits and a unit. */
+/** Formats numbers for display, mostly with three significant digits and a unit. */
 
 const LARGE = ['', ' k', ' M', ' G', ' T'];
 const BYTES = [' B', ' KB', ' MB', ' GB', ' TB'];
@@ -65,4 +65,16 @@ export function shortDuration(seconds: number): string {
     seconds %= size;
   }
   return parts.join(' ');
+}
+
+/**
+ * Returns a measured value of any magnitude with up to 15 significant digits, which hides the rounding errors of binary
+ * fractions. Very large and very small values get an exponent.
+ */
+export function exactNumber(value: number): string {
+  const size = Math.abs(value);
+  if (size >= 1e15 || (size > 0 && size < 1e-6)) return Number(value.toPrecision(15)).toExponential();
+  return value
+    .toLocaleString('en', { maximumSignificantDigits: 15, signDisplay: 'negative' })
+    .replaceAll(',', '\u202f');
 }

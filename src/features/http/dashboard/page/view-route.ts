@@ -9,6 +9,9 @@ import { type Bytes, bytesOfText, textOfBytes } from './byte-string.ts';
 export const VIEWS = ['overview', 'topology', 'clients', 'hot-spots', 'keys', 'search', 'console'] as const;
 export type View = (typeof VIEWS)[number];
 
+/** The database of a key that is known only by its name. The key browser then looks for the key. */
+export const ANY_DB = -1;
+
 export interface Route {
   readonly view: View;
   readonly db: number;
@@ -22,7 +25,7 @@ export interface Route {
  */
 export function addressOf({ view, db, key }: Route): string {
   const parameters = new URLSearchParams();
-  if (db !== 0) parameters.set('db', String(db));
+  if (db !== 0) parameters.set('db', db === ANY_DB ? 'any' : String(db));
   const text = key === null ? null : textOfBytes(key);
   if (text !== null) parameters.set('key', text);
   else if (key !== null) parameters.set('bytes', btoa(key));
@@ -35,7 +38,9 @@ export function routeOf(address: string): Route {
   const parameters = new URLSearchParams(query);
   const view = VIEWS.find((name) => name === path) ?? 'overview';
   const db = Number.parseInt(parameters.get('db') ?? '0', 10);
-  return { view, db: db > 0 ? db : 0, key: keyOf(parameters) };
+  const key = keyOf(parameters);
+  if (parameters.get('db') === 'any' && key !== null) return { view, db: ANY_DB, key };
+  return { view, db: db > 0 ? db : 0, key };
 }
 
 function keyOf(parameters: URLSearchParams): Bytes | null {

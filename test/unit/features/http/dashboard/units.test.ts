@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import {
+  exactNumber,
   percent,
   shortBytes,
   shortDuration,
@@ -34,4 +35,15 @@ test('numbers are formatted with about three significant digits and a unit', () 
 
 test('durations are formatted with their two largest units', () => {
   expect([0, 59.6, 3600, 3700, 90_000].map(shortDuration)).toEqual(['0 s', '1 min', '1 h', '1 h 1 min', '1 d 1 h']);
+});
+
+test('a measured value keeps its digits at any magnitude', () => {
+  expect([-0, 0.1 + 0.2, 0.00012, -1_234_567.5, 2.5e-9, 1e21].map(exactNumber)).toEqual([
+    '0',
+    '0.3',
+    '0.00012',
+    '-1\u202f234\u202f567.5',
+    '2.5e-9',
+    '1e+21',
+  ]);
 });

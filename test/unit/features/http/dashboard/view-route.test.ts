@@ -1,7 +1,13 @@
 /// <reference lib="dom" />
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { addressOf, type Route, routeOf, VIEWS } from '../../../../../src/features/http/dashboard/page/view-route.ts';
+import {
+  ANY_DB,
+  addressOf,
+  type Route,
+  routeOf,
+  VIEWS,
+} from '../../../../../src/features/http/dashboard/page/view-route.ts';
 
 test('a URL round-trips its view, database and key, even a binary key', async () => {
   const route: fc.Arbitrary<Route> = fc.record({
@@ -14,6 +20,12 @@ test('a URL round-trips its view, database and key, even a binary key', async ()
       expect(routeOf(addressOf(one))).toEqual(one);
     }),
   );
+});
+
+test('only a key can be in an unknown database', () => {
+  const route: Route = { view: 'keys', db: ANY_DB, key: 'k' };
+  expect(routeOf(addressOf(route))).toEqual(route);
+  expect(routeOf('#/keys?db=any').db).toBe(0);
 });
 
 test('unknown URLs lead to the overview', () => {

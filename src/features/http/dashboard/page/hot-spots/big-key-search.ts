@@ -5,8 +5,8 @@
 
 import { signal } from '@preact/signals';
 import type { Bytes } from '../byte-string.ts';
+import { PermittedApi } from '../permitted-api.ts';
 import { CommandError, type ServerApi } from '../server-api.ts';
-import { InfoFields } from '../server-snapshot.ts';
 
 const SHOWN = 20;
 const KEYS_PER_REQUEST = 500;
@@ -23,17 +23,18 @@ export interface BigKeysState {
   /** The keys found so far, largest first. */
   readonly found: readonly BigKey[];
   readonly seen: number;
+  /** The number of all keys, including those that the user may not read, or 0 if the user may not know it. */
   readonly total: number;
   readonly error: Error | null;
 }
 
-/** Searches all databases, and publishes the 20 largest keys, or an error, in `state`. */
+/** Searches the keys that the user may read in all databases, and publishes the 20 largest, or an error, in `state`. */
 export class BigKeySearch {
   readonly state = signal<BigKeysState>({ status: 'never', found: [], seen: 0, total: 0, error: null });
-  private readonly api: ServerApi;
+  private readonly api: PermittedApi;
 
-  constructor(api: ServerApi) {
-    this.api = api;
+  constructor(server: ServerApi) {
+    this.api = new PermittedApi(server);
   }
 
   stop(): void {
@@ -42,8 +43,8 @@ export class BigKeySearch {
 
   async run(): Promise<void> {
     try {
-      const databases = new InfoFields(String(await this.api.run(['INFO', 'keyspace']))).keyCounts();
-      const total = [...databases.values()].reduce((sum, keys) => sum + keys, 0);
+      const databases = await this.api.databases();
+      const total = [...databases.values()].reduce((sum: number, keys) => sum + (keys ?? 0), 0);
       this.state.value = { status: 'running', found: [], seen: 0, total, error: null };
       for (const [db] of databases) await this.searchDatabase(db);
       if (this.isRunning()) this.change({ status: 'done' });
@@ -64,7 +65,8 @@ export class BigKeySearch {
     let cursor: Bytes = '0';
     do {
       const began = performance.now();
-      const [next, names] = (await this.api.run(['SCAN', cursor, 'COUNT', KEYS_PER_REQUEST], db)) as [Bytes, Bytes[]];
+      const scan = ['SCAN', cursor, 'COUNT', KEYS_PER_REQUEST];
+      const [next, names] = (await this.api.runRedacted(scan, db)) as [Bytes, Bytes[]];
       cursor = next;
       const sizes = await this.api.runAll(
         names.map((name) => ['MEMORY', 'USAGE', name]),
@@ -92,7 +94,9 @@ export class BigKeySearch {
       untyped.map(({ name }) => ['TYPE', name]),
       db,
     );
-    const typed = new Map(untyped.map((key, i) => [key, { ...key, type: String(types[i]) }]));
+    const typed = new Map(
+      untyped.map((key, i) => [key, { ...key, type: types[i] instanceof Error ? 'unknown' : String(types[i]) }]),
+    );
     this.change({ found: largest.map((key) => typed.get(key) ?? key), seen: seen + keys.length });
   }
 }

@@ -1,4 +1,5 @@
 import { KeyLink } from '../key-link.tsx';
+import { typeName } from '../keys/key-types.ts';
 import { LoadBar } from '../load-bar.tsx';
 import { Refusal } from '../refusal.tsx';
 import { shortBytes, wholeNumber } from '../units.ts';
@@ -34,12 +35,12 @@ export function BigKeysCard({ search }: { search: BigKeySearch }) {
 }
 
 function emptyText(status: BigKeysState['status']): string {
-  if (status === 'done') return 'There are no keys.';
+  if (status === 'done') return 'There are no keys that you may read.';
   return 'Measures the memory usage of every key. This takes about a minute per million keys.';
 }
 
 function progressText({ status, seen, total }: BigKeysState): string {
-  if (status === 'done') return `of ${wholeNumber(seen)} keys`;
+  if (status === 'done' || total === 0) return `of ${wholeNumber(seen)} keys`;
   return `${wholeNumber(seen)} of ${wholeNumber(total)} keys`;
 }
 
@@ -67,7 +68,7 @@ function Sizes({ state: { found } }: { state: BigKeysState }) {
               <KeyLink db={db} name={name} />
             </th>
             {hasDatabases ? <td class="number">{db}</td> : null}
-            <td>{type}</td>
+            <td>{typeName(type)}</td>
             <td>
               <LoadBar share={bytes / largest} text={shortBytes(bytes)} />
             </td>

@@ -5,10 +5,12 @@
 import { useState } from 'preact/hooks';
 import { KeyLink } from '../key-link.tsx';
 import { LoadBar } from '../load-bar.tsx';
+import type { PermittedApi } from '../permitted-api.ts';
 import { usePolled } from '../polled-answer.ts';
 import { Refusal } from '../refusal.tsx';
-import { type Command, pairsOf, type Reply, type ServerApi } from '../server-api.ts';
+import { type Command, pairsOf, type Reply } from '../server-api.ts';
 import { shortBytes, shortDuration, shortMicros } from '../units.ts';
+import { ANY_DB } from '../view-route.ts';
 
 const TRACKED_SECONDS = 60;
 const START: Command = ['HOTKEYS', 'START', 'METRICS', 2, 'CPU', 'NET', 'COUNT', 10, 'DURATION', TRACKED_SECONDS];
@@ -16,13 +18,13 @@ const START: Command = ['HOTKEYS', 'START', 'METRICS', 2, 'CPU', 'NET', 'COUNT',
 type HotKeysReport = ReadonlyMap<string, Reply>;
 
 /** Returns `no tracking` if the server has never tracked keys or has discarded the results. */
-async function readReport(api: ServerApi): Promise<HotKeysReport | 'no tracking'> {
-  const reply = await api.run(['HOTKEYS', 'GET']);
+async function readReport(api: PermittedApi): Promise<HotKeysReport | 'no tracking'> {
+  const reply = await api.runRedacted(['HOTKEYS', 'GET']);
   return Array.isArray(reply) ? new Map(pairsOf(reply[0])) : 'no tracking';
 }
 
 /** Polls HOTKEYS GET every second. Its button starts tracking for a minute, or stops it. */
-export function HotKeysCard({ api }: { api: ServerApi }) {
+export function HotKeysCard({ api, mayTrack }: { api: PermittedApi; mayTrack: boolean }) {
   const { value, error, refresh } = usePolled(1000, () => readReport(api));
   const [refusal, setRefusal] = useState<Error | null>(null);
   const isTracking = value instanceof Map && value.get('tracking-active') === 1;
@@ -36,7 +38,7 @@ export function HotKeysCard({ api }: { api: ServerApi }) {
       <header>
         <h2 id="hot-keys">Hot keys</h2>
         {value instanceof Map ? <span class="quiet">{trackedText(value)}</span> : null}
-        {error !== null ? null : isTracking ? (
+        {error !== null || !mayTrack ? null : isTracking ? (
           <button type="button" onClick={() => change(['HOTKEYS', 'STOP'])}>
             Stop
           </button>
@@ -110,7 +112,7 @@ function Ranking({ title, keys, total, format }: RankingProps) {
         {keys.map(([name, sum]) => (
           <tr key={name}>
             <th scope="row">
-              <KeyLink name={name} />
+              <KeyLink db={ANY_DB} name={name} />
             </th>
             <td class="number">{format(Number(sum))}</td>
             <td>
@@ -121,7 +123,7 @@ function Ranking({ title, keys, total, format }: RankingProps) {
         {keys.length === 0 ? (
           <tr>
             <td colSpan={3} class="empty">
-              No keys were used.
+              No key that you may read was used.
             </td>
           </tr>
         ) : null}

@@ -1,8 +1,9 @@
 /** The slow log, with the clients that sent the commands. */
 import { type Bytes, shownBytes } from '../byte-string.ts';
+import type { PermittedApi } from '../permitted-api.ts';
 import { usePolled } from '../polled-answer.ts';
 import { Refusal } from '../refusal.tsx';
-import type { Reply, ServerApi } from '../server-api.ts';
+import type { Reply } from '../server-api.ts';
 import { shortDuration, shortMicros } from '../units.ts';
 
 const SHOWN = 30;
@@ -16,8 +17,8 @@ interface SlowCommand {
   readonly clientName: Bytes;
 }
 
-async function readSlowLog(api: ServerApi): Promise<SlowCommand[]> {
-  const entries = (await api.run(['SLOWLOG', 'GET', SHOWN])) as Reply[][];
+async function readSlowLog(api: PermittedApi): Promise<SlowCommand[]> {
+  const entries = (await api.runRedacted(['SLOWLOG', 'GET', SHOWN])) as Reply[][];
   return entries.map(([id, unixSeconds, micros, words, address, clientName]) => ({
     id: Number(id),
     unixSeconds: Number(unixSeconds),
@@ -29,7 +30,7 @@ async function readSlowLog(api: ServerApi): Promise<SlowCommand[]> {
 }
 
 /** Polls the 30 newest slow log entries every two seconds. Their ages are computed with the browser's clock. */
-export function SlowCommandsCard({ api }: { api: ServerApi }) {
+export function SlowCommandsCard({ api }: { api: PermittedApi }) {
   const { value, error } = usePolled(2000, () => readSlowLog(api));
   return (
     <section class="card slow-commands" aria-labelledby="slow-commands">

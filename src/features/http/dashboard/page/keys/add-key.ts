@@ -1,8 +1,10 @@
 /** The dialog that creates a key with its first value. */
 import type { Action, ActionField } from '../action-dialog.tsx';
 import { type Bytes, bytesOfText } from '../byte-string.ts';
-import type { Command, ServerApi } from '../server-api.ts';
+import type { PermittedApi } from '../permitted-api.ts';
+import type { Command } from '../server-api.ts';
 import { writeIf } from './checked-write.ts';
+import { parseTtl, TTL_FIELD } from './time-to-live.ts';
 
 interface NewValue {
   readonly fields: readonly ActionField[];
@@ -27,7 +29,7 @@ const NEW_VALUES: Readonly<Record<string, NewValue>> = {
 };
 
 /** Creates a key together with its expiry time, in one step. Returns false if the key exists. Throws CommandError. */
-async function createKey(api: ServerApi, db: number, write: Command, ttlMs: number | null): Promise<boolean> {
+async function createKey(api: PermittedApi, db: number, write: Command, ttlMs: number | null): Promise<boolean> {
   const name = String(write[1]);
   // SET with NX and PX does this in one command, so creating a string needs no permission to run scripts.
   if (write[0] === 'SET') return (await api.run(ttlMs === null ? write : [...write, 'PX', ttlMs], db)) !== null;
@@ -35,21 +37,25 @@ async function createKey(api: ServerApi, db: number, write: Command, ttlMs: numb
   return writeIf(api, db, { name, read: ['EXISTS', name], expected: '0', writes });
 }
 
+/** Returns the types of which the user may create some key in `db`. */
+export async function creatableTypes(api: PermittedApi, db: number): Promise<string[]> {
+  const writers = await api.writers(db);
+  return Object.keys(NEW_VALUES).filter((type) => {
+    const command = String(NEW_VALUES[type].write('', [])[0]).toLowerCase();
+    return (command === 'set' ? [command] : [command, 'eval', 'exists']).every((name) => writers.has(name));
+  });
+}
+
 /** Returns the action for ActionDialog. It never overwrites a key, and calls `onAdded` only after a success. */
-export function addKey(api: ServerApi, db: number, onAdded: (name: Bytes) => void): Action {
+export function addKey(api: PermittedApi, db: number, types: string[], onAdded: (name: Bytes) => void): Action {
   return {
     title: 'Add a key',
-    fields: [{ label: 'Name' }, { label: 'Seconds to live', hint: 'Leave empty for no expiry.' }],
-    choice: {
-      label: 'Type',
-      fields: Object.fromEntries(Object.entries(NEW_VALUES).map(([type, { fields }]) => [type, fields])),
-    },
+    fields: [{ label: 'Name' }, TTL_FIELD],
+    choice: { label: 'Type', fields: Object.fromEntries(types.map((type) => [type, NEW_VALUES[type].fields])) },
     confirm: 'Add',
     async run([text, seconds, ...values], type) {
-      const ttlMs = seconds.trim() === '' ? null : Math.round(Number(seconds) * 1000);
       if (text === '') throw new Error('The key needs a name.');
-      if (ttlMs !== null && !(ttlMs > 0 && Number.isSafeInteger(ttlMs)))
-        throw new Error('The time to live must be a number above 0.');
+      const ttlMs = parseTtl(seconds);
       const name = bytesOfText(text);
       const write = NEW_VALUES[type].write(name, values.map(bytesOfText));
       if (!(await createKey(api, db, write, ttlMs))) throw new Error('A key with this name already exists.');

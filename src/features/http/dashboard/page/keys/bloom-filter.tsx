@@ -2,9 +2,10 @@
  * Shows the parameters of a Bloom filter, and tests an item for membership. A filter does not store its items, so they
  * cannot be listed.
  */
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { bytesOfText } from '../byte-string.ts';
 import { Fact } from '../card-parts.tsx';
+import { useLoaded } from '../loaded-answer.ts';
 import { Refusal } from '../refusal.tsx';
 import { pairsOf, type Reply } from '../server-api.ts';
 import { shortBytes, wholeNumber } from '../units.ts';
@@ -18,16 +19,15 @@ function shownFact(name: string, value: Reply): string {
 /** Reads the filter again when `version` or the entered item changes, and offers to add an item. */
 export function BloomFilter({ api, db, name, version, ask }: ShownKey) {
   const [item, setItem] = useState('');
-  const [loaded, setLoaded] = useState<{ item: string; info: Reply; has: Reply } | null>(null);
-  const [error, setError] = useState<Error | null>(null);
-  // Reload after each change.
-  useEffect(() => {
-    const replies = [api.run(['BF.INFO', name], db), api.run(['BF.EXISTS', name, bytesOfText(item)], db)];
-    Promise.all(replies).then(([info, has]) => {
-      setLoaded({ item, info, has });
-      setError(null);
-    }, setError);
-  }, [api, db, name, version, item]);
+  const load = async () => {
+    const [info, has, [mayAdd]] = await Promise.all([
+      api.run(['BF.INFO', name], db),
+      api.run(['BF.EXISTS', name, bytesOfText(item)], db),
+      api.mayRun([[['BF.ADD', name, '']]], db),
+    ]);
+    return { item, info, has, mayAdd };
+  };
+  const { value: loaded, error } = useLoaded(load, [api, db, name, version, item]);
 
   const add = () =>
     ask({
@@ -45,9 +45,11 @@ export function BloomFilter({ api, db, name, version, ask }: ShownKey) {
           placeholder="An item to look for"
           onChange={({ currentTarget }) => setItem(currentTarget.value)}
         />
-        <button type="button" onClick={add}>
-          Add
-        </button>
+        {loaded?.mayAdd ? (
+          <button type="button" onClick={add}>
+            Add
+          </button>
+        ) : null}
       </header>
       {error === null ? null : <Refusal error={error} />}
       {loaded === null || loaded.item === '' ? null : (

@@ -1,6 +1,6 @@
 /** Shows the consumer groups of a stream, with their lag and the pending entries of their consumers. */
 import { useState } from 'preact/hooks';
-import { type Bytes, shownBytes } from '../byte-string.ts';
+import { type Bytes, shownName } from '../byte-string.ts';
 import { usePolled } from '../polled-answer.ts';
 import { Refusal } from '../refusal.tsx';
 import { type Command, pairsOf, type Reply } from '../server-api.ts';
@@ -61,7 +61,7 @@ export function ConsumerGroups(shown: ShownKey) {
                   aria-expanded={name === chosen}
                   onClick={() => setChosen(name === chosen ? null : String(name))}
                 >
-                  <bdi>{shownBytes(String(name)) || 'empty name'}</bdi>
+                  <bdi>{shownName(String(name)) || 'empty name'}</bdi>
                 </button>
               </th>
               <td class="number">{wholeNumber(Number(consumers))}</td>
@@ -85,14 +85,14 @@ function Consumers({ shown, group }: { shown: ShownKey; group: Bytes }) {
   const busiest = value.toSorted((a, b) => Number(b['pending']) - Number(a['pending'])).slice(0, SHOWN);
   return (
     <div class="value">
-      <Title text={`Consumers of ${shownBytes(group)}`} count={value.length} />
+      <Title text={`Consumers of ${shownName(group)}`} count={value.length} />
       <table>
         <Head columns={['Consumer', 'Pending', 'Idle']} />
         <tbody>
           {busiest.map(({ name, pending, idle }) => (
             <tr key={name}>
               <th scope="row">
-                <bdi>{shownBytes(String(name))}</bdi>
+                <bdi>{shownName(String(name))}</bdi>
               </th>
               <td class="number">{wholeNumber(Number(pending))}</td>
               <td class="number">{shortDuration(Number(idle) / 1000)}</td>

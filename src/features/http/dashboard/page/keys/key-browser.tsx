@@ -2,55 +2,76 @@
  * Shows the keys of a database on the left and the selected value on the right. A narrow screen shows only one of the
  * two.
  */
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Action, ActionDialog } from '../action-dialog.tsx';
 import type { Bytes } from '../byte-string.ts';
 import { KeyLink } from '../key-link.tsx';
+import { useLoaded, useRetry } from '../loaded-answer.ts';
 import type { Session } from '../login-session.ts';
 import { Refusal } from '../refusal.tsx';
 import { shortDuration, wholeNumber } from '../units.ts';
-import { addressOf, type Route } from '../view-route.ts';
-import { addKey } from './add-key.ts';
+import { ANY_DB, addressOf, type Route } from '../view-route.ts';
+import { addKey, creatableTypes } from './add-key.ts';
 import { KeyDetails } from './key-details.tsx';
-import type { KeyFilter, KeyList, KeyListState } from './key-list.ts';
+import { Filter } from './key-filter.tsx';
+import type { KeyList, KeyListState } from './key-list.ts';
+import { KeyLocator } from './key-locator.tsx';
 import { KeyTree } from './key-tree.tsx';
-import { VALUE_KINDS } from './value-kinds.ts';
-
-const TYPES = ['string', ...Object.keys(VALUE_KINDS), 'ReJSON-RL'];
-const TYPING_PAUSE_MS = 250;
-let typing = 0;
+import { typeName } from './key-types.ts';
 
 /** Takes the database and the selected key from `route`. The list and its filter are kept in the session. */
 export function KeyBrowser({ session, route }: { session: Session; route: Route }) {
   const { keys } = session;
+  const { api } = keys;
   const state = keys.state.value;
-  const { db } = route;
-  // Keep a list that is already loaded.
+  const db = route.db === ANY_DB ? state.filter.db : route.db;
   useEffect(() => {
-    const { filter, rows } = keys.state.value;
-    if (filter.db !== db || rows.length === 0) void keys.find({ ...filter, db });
+    const { filter } = keys.state.value;
+    void (filter.db === db ? keys.refresh() : keys.find({ ...filter, db }));
   }, [db]);
+  // Incrementing this number reloads the tree and the value.
+  const [version, setVersion] = useState(0);
+  const refresh = () => {
+    setVersion((value) => value + 1);
+    void keys.refresh();
+  };
+  useRetry(state.error, () => void keys.refresh());
+  useRestart(session, refresh);
+
   const [isTree, setIsTree] = useState(false);
   const [action, setAction] = useState<Action | null>(null);
-  // The filter input is uncontrolled and keeps what the user typed. Incrementing this key remounts it, so it shows a
-  // pattern chosen in the tree.
+  const creatable = useLoaded(() => creatableTypes(api, db), [api, db, version]);
+  // Incrementing this key remounts the filter, so that it shows a pattern chosen in the tree.
   const [listed, setListed] = useState(0);
   const list = (text: string) => {
     void keys.find({ ...state.filter, text });
     setListed(listed + 1);
     setIsTree(false);
   };
-  const show = (key: Bytes | null) => {
-    location.hash = addressOf({ view: 'keys', db, key });
-    void keys.find({ ...keys.state.value.filter });
+  const show = (key: Bytes | null) => location.assign(addressOf({ view: 'keys', db, key }));
+  const onAdded = (key: Bytes) => {
+    show(key);
+    refresh();
   };
+  const onDeleted = () => {
+    show(null);
+    setVersion((value) => value + 1);
+    void keys.reloadPage();
+  };
+  const types = creatable.value ?? [];
   return (
     <div class={route.key === null ? 'browser' : 'browser has-key'}>
       <section class="card key-list" aria-label="Keys">
-        <Filter key={listed} session={session} filter={state.filter} />
-        <Tools isTree={isTree} onTree={setIsTree} onAdd={() => setAction(addKey(session.api, db, show))} />
+        <Filter key={listed} keys={keys} />
+        <Tools
+          isTree={isTree}
+          onTree={setIsTree}
+          onRefresh={refresh}
+          onAdd={types.length === 0 ? null : () => setAction(addKey(api, db, types, onAdded))}
+        />
+        {creatable.error === null || state.error !== null ? null : <Refusal error={creatable.error} />}
         {isTree ? (
-          <KeyTree api={session.api} filter={state.filter} current={route.key} onList={list} />
+          <KeyTree api={api} filter={state.filter} version={version} current={route.key} onList={list} />
         ) : (
           <>
             <Rows state={state} current={route} />
@@ -62,13 +83,17 @@ export function KeyBrowser({ session, route }: { session: Session; route: Route 
         <section class="card no-key">
           <p class="empty">Choose a key to see its value.</p>
         </section>
+      ) : route.db === ANY_DB ? (
+        <KeyLocator key={route.key} api={api} name={route.key} />
       ) : (
         <KeyDetails
           key={`${db} ${route.key}`}
-          api={session.api}
+          api={api}
           db={db}
           name={route.key}
-          onDeleted={() => show(null)}
+          version={version}
+          onChanged={() => void keys.reloadPage()}
+          onDeleted={onDeleted}
         />
       )}
       {action === null ? null : <ActionDialog action={action} onClose={() => setAction(null)} />}
@@ -76,7 +101,26 @@ export function KeyBrowser({ session, route }: { session: Session; route: Route 
   );
 }
 
-function Tools({ isTree, onTree, onAdd }: { isTree: boolean; onTree: (isTree: boolean) => void; onAdd: () => void }) {
+/** Calls `onRestart` when the run ID in the statistics changes. */
+function useRestart({ live }: Session, onRestart: () => void): void {
+  const runId = live.state.value.now?.runId;
+  const known = useRef(runId);
+  useEffect(() => {
+    if (runId === undefined) return;
+    if (known.current !== undefined && known.current !== runId) onRestart();
+    known.current = runId;
+  }, [runId]);
+}
+
+interface ToolsProps {
+  readonly isTree: boolean;
+  readonly onTree: (isTree: boolean) => void;
+  readonly onRefresh: () => void;
+  /** Null if the user may not create keys. */
+  readonly onAdd: (() => void) | null;
+}
+
+function Tools({ isTree, onTree, onRefresh, onAdd }: ToolsProps) {
   return (
     <div class="tools">
       <fieldset class="choice">
@@ -88,78 +132,31 @@ function Tools({ isTree, onTree, onAdd }: { isTree: boolean; onTree: (isTree: bo
           </label>
         ))}
       </fieldset>
-      <button type="button" onClick={onAdd}>
-        New key
+      {onAdd === null ? null : (
+        <button type="button" onClick={onAdd}>
+          New key
+        </button>
+      )}
+      <button type="button" onClick={onRefresh}>
+        Refresh
       </button>
     </div>
   );
 }
 
-function Filter({ session, filter }: { session: Session; filter: KeyFilter }) {
-  const { now } = session.live.state.value;
-  const counts = new Map(now?.info.keyCounts());
-  const databases = [...new Set([0, filter.db, ...counts.keys()])].sort((a, b) => a - b);
-  const find = (part: Partial<KeyFilter>) => void session.keys.find({ ...filter, ...part });
-  return (
-    <search class="filter">
-      <label class="name">
-        <span class="unseen">Name</span>
-        <input
-          type="search"
-          placeholder="Part of a name, or user:*"
-          spellcheck={false}
-          autocapitalize="off"
-          defaultValue={filter.text}
-          onInput={(event) => {
-            const text = event.currentTarget.value;
-            clearTimeout(typing);
-            typing = setTimeout(() => find({ text }), TYPING_PAUSE_MS);
-          }}
-        />
-      </label>
-      <label>
-        <span class="unseen">Type</span>
-        <select value={filter.type} onChange={(event) => find({ type: event.currentTarget.value })}>
-          <option value="">All types</option>
-          {TYPES.map((type) => (
-            <option key={type}>{type}</option>
-          ))}
-        </select>
-      </label>
-      <label>
-        <span class="unseen">Database</span>
-        <select
-          value={filter.db}
-          onChange={(event) => {
-            location.hash = addressOf({ view: 'keys', db: Number(event.currentTarget.value), key: null });
-          }}
-        >
-          {databases.map((db) => (
-            <option key={db} value={db}>
-              {`db ${db}`}
-              {counts.has(db) ? ` – ${wholeNumber(counts.get(db) ?? 0)} keys` : ''}
-            </option>
-          ))}
-        </select>
-      </label>
-    </search>
-  );
-}
-
 function Rows({ state, current }: { state: KeyListState; current: Route }) {
-  const { rows, filter, isBusy, error } = state;
+  const { rows, filter, page, isBusy, error } = state;
   if (error !== null) return <Refusal error={error} />;
   if (rows.length === 0) {
     const isFiltered = filter.text !== '' || filter.type !== '';
-    return (
-      <p class="empty">{isBusy ? 'Searching …' : isFiltered ? 'No key matches.' : 'This database has no keys.'}</p>
-    );
+    const none = isFiltered ? 'No key matches.' : 'This database has no keys that you may read.';
+    return <p class="empty">{isBusy ? 'Searching …' : none}</p>;
   }
   return (
-    <ul onKeyDown={moveFocus}>
+    <ul key={page} onKeyDown={moveFocus}>
       {rows.map(({ name, type, ttlMs }) => (
         <li key={name}>
-          <span class={`type ${type}`}>{type}</span>
+          <span class={`type ${type}`}>{typeName(type)}</span>
           <KeyLink db={filter.db} name={name} isCurrent={name === current.key} />
           {ttlMs < 0 ? null : <span class="quiet number">{shortDuration(ttlMs / 1000)}</span>}
         </li>
@@ -180,15 +177,16 @@ function moveFocus(event: KeyboardEvent): void {
 }
 
 function Pages({ keys, state: { page, hasMore, isBusy, passed, rows } }: { keys: KeyList; state: KeyListState }) {
+  const isSearching = isBusy && passed > rows.length;
   return (
     <footer class="pages">
       <button type="button" disabled={page === 0 || isBusy} onClick={() => keys.turnTo(page - 1)}>
         Previous
       </button>
       <span class="quiet" role="status">
-        {isBusy && passed > rows.length ? `${wholeNumber(passed)} keys searched` : `Page ${page + 1}`}
+        {isSearching ? `${wholeNumber(passed)} keys searched` : `Page ${page + 1}`}
       </span>
-      {isBusy && passed > rows.length ? (
+      {isSearching ? (
         <button type="button" onClick={() => keys.stop()}>
           Stop
         </button>

@@ -1,52 +1,51 @@
 /** Shows the type, TTL and value of one key. */
-import { useCallback, useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { type Action, ActionDialog } from '../action-dialog.tsx';
-import { type Bytes, shownBytes } from '../byte-string.ts';
+import { type Bytes, shownName } from '../byte-string.ts';
+import { useLoaded } from '../loaded-answer.ts';
+import type { PermittedApi } from '../permitted-api.ts';
 import { Refusal } from '../refusal.tsx';
-import type { Answer, ServerApi } from '../server-api.ts';
-import { shortBytes, shortDuration } from '../units.ts';
+import { shortBytes } from '../units.ts';
 import { addressOf } from '../view-route.ts';
 import { BloomFilter } from './bloom-filter.tsx';
 import { ConsumerGroups } from './consumer-groups.tsx';
 import { ElementTable } from './element-table.tsx';
 import { JsonDocument } from './json-document.tsx';
+import { typeName } from './key-types.ts';
 import type { ShownKey } from './shown-key.ts';
 import { SKETCH_KINDS, SketchFacts } from './sketch-facts.tsx';
 import { StringValue } from './string-value.tsx';
 import { TimeSeries } from './time-series.tsx';
+import { expiryText, parseTtl, TTL_FIELD } from './time-to-live.ts';
 import { VALUE_KINDS } from './value-kinds.ts';
 
 interface KeyFacts {
   readonly type: string;
-  readonly ttlMs: number;
+  /** Null if the user may not read it. */
+  readonly ttlMs: number | null;
   readonly bytes: number;
   readonly encoding: string;
+  readonly mayExpire: boolean;
+  readonly mayDelete: boolean;
 }
 
-interface KeyDetailsProps {
-  readonly api: ServerApi;
-  readonly db: number;
-  readonly name: Bytes;
+interface KeyDetailsProps extends Pick<ShownKey, 'api' | 'db' | 'name' | 'version'> {
+  /** Called after each dialog, which may have changed the key. */
+  readonly onChanged: () => void;
+  /** Called after the user has deleted the key. */
   readonly onDeleted: () => void;
 }
 
-/** Reads the key again after each dialog, but does not poll it. `onDeleted` is called after the user has deleted it. */
-export function KeyDetails({ api, db, name, onDeleted }: KeyDetailsProps) {
-  const [facts, setFacts] = useState<KeyFacts | null>(null);
-  const [error, setError] = useState<Error | null>(null);
-  const [version, setVersion] = useState(0);
+/** Reads the key again after each dialog and when `version` changes, but does not poll it. */
+export function KeyDetails({ api, db, name, onChanged, onDeleted, ...props }: KeyDetailsProps) {
+  const [reloads, setReloads] = useState(0);
   const [action, setAction] = useState<Action | null>(null);
-  const reload = useCallback(() => setVersion((value) => value + 1), []);
-
-  // Reload after each change.
-  useEffect(() => {
-    readFacts(api, db, name).then((read) => {
-      setFacts(read);
-      setError(null);
-    }, setError);
-  }, [api, db, name, version]);
+  const reload = () => setReloads((count) => count + 1);
+  const version = props.version + reloads;
+  const { value: facts, error } = useLoaded(() => readFacts(api, db, name), [api, db, name, version]);
 
   const shown: ShownKey = { api, db, name, version, ask: setAction, bytes: facts?.bytes ?? 0 };
+  const exists = facts !== null && facts.type !== 'none';
   return (
     <section class="card key-details" aria-labelledby="key-name">
       <header>
@@ -54,41 +53,39 @@ export function KeyDetails({ api, db, name, onDeleted }: KeyDetailsProps) {
           ‹ Keys
         </a>
         <h2 id="key-name">
-          <bdi>{shownBytes(name) || 'Key with an empty name'}</bdi>
+          <bdi>{shownName(name) || 'Key with an empty name'}</bdi>
         </h2>
       </header>
       {error === null ? null : <Refusal error={error} />}
-      {facts === null ? null : facts.type === 'none' ? (
+      {facts?.type === 'none' ? (
         <p class="empty">This key does not exist. It may have expired or been deleted.</p>
-      ) : (
-        <>
-          <Facts facts={facts} />
-          <div class="buttons">
-            <button type="button" onClick={reload}>
-              Reload
-            </button>
-            <button type="button" onClick={() => setAction(changeExpiry(shown, facts.ttlMs))}>
+      ) : null}
+      {exists ? <Facts facts={facts} /> : null}
+      {facts === null && error === null ? null : (
+        <div class="buttons">
+          <button type="button" onClick={reload}>
+            Reload
+          </button>
+          {exists && facts.mayExpire ? (
+            <button type="button" onClick={() => setAction(changeExpiry(shown, facts.ttlMs ?? -1))}>
               Change expiry
             </button>
+          ) : null}
+          {exists && facts.mayDelete ? (
             <button type="button" class="danger" onClick={() => setAction(deleteKey(shown, onDeleted))}>
               Delete
             </button>
-          </div>
-          {facts.type === 'string' ? <StringValue {...shown} /> : null}
-          {facts.type === 'ReJSON-RL' ? <JsonDocument {...shown} /> : null}
-          {facts.type === 'MBbloom--' ? <BloomFilter {...shown} /> : null}
-          {facts.type === 'TSDB-TYPE' ? <TimeSeries {...shown} /> : null}
-          {facts.type in SKETCH_KINDS ? <SketchFacts {...shown} type={facts.type} /> : null}
-          {facts.type === 'stream' ? <ConsumerGroups {...shown} /> : null}
-          {facts.type in VALUE_KINDS ? <ElementTable {...shown} kind={VALUE_KINDS[facts.type]} /> : null}
-        </>
+          ) : null}
+        </div>
       )}
+      {exists ? <Value key={facts.type} type={facts.type} shown={shown} /> : null}
       {action === null ? null : (
         <ActionDialog
           action={action}
           onClose={() => {
             setAction(null);
             reload();
+            onChanged();
           }}
         />
       )}
@@ -96,7 +93,21 @@ export function KeyDetails({ api, db, name, onDeleted }: KeyDetailsProps) {
   );
 }
 
-async function readFacts(api: ServerApi, db: number, name: Bytes): Promise<KeyFacts> {
+function Value({ type, shown }: { type: string; shown: ShownKey }) {
+  return (
+    <>
+      {type === 'string' ? <StringValue {...shown} /> : null}
+      {type === 'ReJSON-RL' ? <JsonDocument {...shown} /> : null}
+      {type === 'MBbloom--' ? <BloomFilter {...shown} /> : null}
+      {type === 'TSDB-TYPE' ? <TimeSeries {...shown} /> : null}
+      {type in SKETCH_KINDS ? <SketchFacts {...shown} type={type} /> : null}
+      {type === 'stream' ? <ConsumerGroups {...shown} /> : null}
+      {type in VALUE_KINDS ? <ElementTable {...shown} kind={VALUE_KINDS[type]} /> : null}
+    </>
+  );
+}
+
+async function readFacts(api: PermittedApi, db: number, name: Bytes): Promise<KeyFacts> {
   const [type, ttlMs, bytes, encoding] = await api.runAll(
     [
       ['TYPE', name],
@@ -107,20 +118,22 @@ async function readFacts(api: ServerApi, db: number, name: Bytes): Promise<KeyFa
     db,
   );
   if (type instanceof Error) throw type;
+  const [mayExpire, mayDelete] = await api.mayRun([[['PEXPIRE', name, 1]], [['UNLINK', name]]], db);
   // A user may have permission to read the value but not its metadata.
-  const number = (answer: Answer, unknown: number) => (typeof answer === 'number' ? answer : unknown);
   return {
     type: String(type),
-    ttlMs: number(ttlMs, -1),
-    bytes: number(bytes, 0),
+    ttlMs: typeof ttlMs === 'number' ? ttlMs : null,
+    bytes: typeof bytes === 'number' ? bytes : 0,
     encoding: typeof encoding === 'string' ? encoding : '',
+    mayExpire,
+    mayDelete,
   };
 }
 
 function Facts({ facts: { type, ttlMs, bytes, encoding } }: { facts: KeyFacts }) {
   const facts = [
-    ['Type', type],
-    ['Expires', ttlMs < 0 ? 'never' : `in ${shortDuration(ttlMs / 1000)}`],
+    ['Type', typeName(type)],
+    ['Expires', ttlMs === null ? '' : expiryText(ttlMs)],
     ['Memory', bytes === 0 ? '' : shortBytes(bytes)],
     ['Encoding', encoding],
   ];
@@ -141,19 +154,11 @@ function Facts({ facts: { type, ttlMs, bytes, encoding } }: { facts: KeyFacts })
 function changeExpiry({ api, db, name }: ShownKey, ttlMs: number): Action {
   return {
     title: 'Change expiry',
-    fields: [
-      {
-        label: 'Seconds to live',
-        value: ttlMs < 0 ? '' : String(Math.ceil(ttlMs / 1000)),
-        hint: 'Leave empty for no expiry.',
-      },
-    ],
+    fields: [{ ...TTL_FIELD, value: ttlMs < 0 ? '' : String(Math.ceil(ttlMs / 1000)) }],
     confirm: 'Change',
     run: async ([seconds]) => {
-      if (seconds.trim() === '') return api.run(['PERSIST', name], db);
-      // A TTL of zero or less would delete the key.
-      if (!(Number(seconds) > 0)) throw new Error('The time to live must be a number above 0.');
-      return api.run(['PEXPIRE', name, Math.round(Number(seconds) * 1000)], db);
+      const ms = parseTtl(seconds);
+      await api.run(ms === null ? ['PERSIST', name] : ['PEXPIRE', name, ms], db);
     },
   };
 }
@@ -161,7 +166,7 @@ function changeExpiry({ api, db, name }: ShownKey, ttlMs: number): Action {
 function deleteKey({ api, db, name }: ShownKey, onDeleted: () => void): Action {
   return {
     title: 'Delete this key?',
-    text: shownBytes(name),
+    text: shownName(name),
     confirm: 'Delete',
     isDangerous: true,
     run: async () => {

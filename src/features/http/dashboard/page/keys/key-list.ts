@@ -1,28 +1,18 @@
-/**
- * Lists the keys of a database in pages, using SCAN. A filter with few matches scans many keys, but in small steps, so
- * other clients' commands run in between.
- */
+/** Lists the keys of a database in pages, with their types and times to live. */
 
 import { type Signal, signal } from '@preact/signals';
-import { type Bytes, bytesOfText } from '../byte-string.ts';
-import type { Command, Reply, ServerApi } from '../server-api.ts';
+import type { Bytes } from '../byte-string.ts';
+import { PermittedApi } from '../permitted-api.ts';
+import type { Answer, Command, ServerApi } from '../server-api.ts';
+import { type KeyFilter, NameScan } from './name-scan.ts';
 
 const PAGE_KEYS = 100;
-const KEYS_PER_STEP = 5000;
 
 export interface KeyRow {
   readonly name: Bytes;
   readonly type: string;
   /** The time to live in milliseconds, or -1. */
   readonly ttlMs: number;
-}
-
-export interface KeyFilter {
-  readonly db: number;
-  /** A part of the name, or a pattern as in KEYS. */
-  readonly text: string;
-  /** The type to show, or '' for all. */
-  readonly type: string;
 }
 
 export interface KeyListState {
@@ -39,45 +29,52 @@ export interface KeyListState {
 
 const NOTHING = { rows: [], page: 0, hasMore: false, isBusy: false, passed: 0, error: null };
 
-/** Publishes pages of 100 keys, or an error, in `state`. Each `find` cancels the previous search. */
+/** Publishes pages of 100 keys, or an error, in `state`. Each call cancels the previous call. */
 export class KeyList {
   readonly state: Signal<KeyListState>;
-  private readonly api: ServerApi;
-  /** The names that SCAN has returned, in order. This is a set, because SCAN can return a key twice. */
-  private names = new Set<Bytes>();
-  private cursor: Bytes | null = '0';
-  /** Incremented for each search, so that late replies to an earlier search can be ignored. */
-  private search = 0;
+  readonly api: PermittedApi;
+  private scan: NameScan;
+  /** Incremented for each call, so that late replies to an earlier call can be ignored. */
+  private call = 0;
 
-  constructor(api: ServerApi) {
-    this.api = api;
-    this.state = signal<KeyListState>({ filter: { db: 0, text: '', type: '' }, ...NOTHING });
+  constructor(server: ServerApi) {
+    const filter = { db: 0, text: '', type: '' };
+    this.api = new PermittedApi(server);
+    this.state = signal<KeyListState>({ filter, ...NOTHING });
+    this.scan = new NameScan(this.api, filter);
   }
 
-  async find(filter: KeyFilter): Promise<void> {
-    this.search++;
-    this.names = new Set();
-    this.cursor = '0';
+  find(filter: KeyFilter): Promise<void> {
     this.state.value = { ...NOTHING, filter };
-    await this.guard(async () => {
-      const { db, text } = filter;
-      // Look up the filter text as an exact key name first, so that an exact match appears without scanning.
-      if (text !== '' && !isPattern(text)) {
-        const name = bytesOfText(text);
-        const found = await this.api.run(['TYPE', name], db);
-        if (filter.type === '' ? found !== 'none' : found === filter.type) this.names.add(name);
-      }
-      await this.show(0);
-    });
+    return this.refresh();
   }
 
+  /** Scans again from the start, because a cursor is not valid after a restart. Keeps the filter and the page. */
+  refresh(): Promise<void> {
+    this.scan = new NameScan(this.api, this.state.value.filter);
+    return this.reloadPage();
+  }
+
+  /** Reads the keys of the current page again, and replaces those that no longer exist. */
+  reloadPage(): Promise<void> {
+    return this.turnTo(this.state.value.page);
+  }
+
+  /** Shows the page, or the last page if there are fewer. */
   async turnTo(page: number): Promise<void> {
-    await this.guard(() => this.show(page));
+    const call = ++this.call;
+    this.change({ isBusy: true });
+    try {
+      await this.show(page, () => call === this.call);
+    } catch (error) {
+      if (call === this.call) this.change({ error: error as Error });
+    }
+    if (call === this.call) this.change({ isBusy: false });
   }
 
   /** Cancels the running search, and keeps the keys found so far. */
   stop(): void {
-    this.search++;
+    this.call++;
     this.change({ isBusy: false });
   }
 
@@ -85,78 +82,47 @@ export class KeyList {
     this.state.value = { ...this.state.value, ...part };
   }
 
-  private async guard(work: () => Promise<void>): Promise<void> {
-    const search = this.search;
-    this.change({ isBusy: true, error: null });
-    try {
-      await work();
-    } catch (error) {
-      if (search === this.search) this.change({ error: error as Error });
-    }
-    if (search === this.search) this.change({ isBusy: false });
-  }
-
-  private async show(page: number): Promise<void> {
-    const { search } = this;
-    const end = (page + 1) * PAGE_KEYS;
-    // Fetch one more name than the page shows, to find out whether there is a next page.
-    while (this.cursor !== null && this.names.size <= end) {
-      const known = this.names.size;
-      await this.step();
-      if (search !== this.search) return;
-      if (this.names.size > known && this.names.size <= end) await this.showNames(page);
-    }
-    await this.showNames(page);
-  }
-
-  private async step(): Promise<void> {
-    const { search } = this;
-    const { db, text, type } = this.state.value.filter;
-    const isFiltered = text !== '' || type !== '';
-    const count = isFiltered ? KEYS_PER_STEP : PAGE_KEYS;
-    const command = scanCommand(this.state.value.filter, this.cursor ?? '0', count);
-    const [cursor, names] = (await this.api.run(command, db)) as [Bytes, Bytes[]];
-    if (search !== this.search) return;
-    this.cursor = cursor === '0' ? null : cursor;
-    for (const name of names) this.names.add(name);
-    this.change({ passed: this.state.value.passed + count });
-  }
-
-  private async showNames(page: number): Promise<void> {
-    const { search } = this;
+  private async show(page: number, isCurrent: () => boolean): Promise<void> {
+    const { scan } = this;
     const start = page * PAGE_KEYS;
-    const names = [...this.names].slice(start, start + PAGE_KEYS);
+    // Fetch one more name than the page shows, to find out whether there is a next page.
+    const needsNames = (): boolean => !scan.isDone && scan.names.size <= start + PAGE_KEYS;
+    let shown = start;
+    for (let isComplete = false; !isComplete && isCurrent();) {
+      if (needsNames()) await scan.step(PAGE_KEYS);
+      if (!isCurrent()) return;
+      this.change({ passed: scan.passed });
+      if (needsNames() && scan.names.size <= shown) continue;
+      const lastPage = Math.max(0, Math.ceil(scan.names.size / PAGE_KEYS) - 1);
+      isComplete = (await this.showNames(Math.min(page, lastPage), isCurrent)) && !needsNames();
+      shown = Math.max(start, scan.names.size);
+    }
+  }
+
+  /** Returns false if keys were deleted or have expired since SCAN returned them. It removes those from the scan. */
+  private async showNames(page: number, isCurrent: () => boolean): Promise<boolean> {
+    const { scan } = this;
+    const start = page * PAGE_KEYS;
+    const names = [...scan.names].slice(start, start + PAGE_KEYS);
     const commands = names.flatMap((name): Command[] => [
       ['TYPE', name],
       ['PTTL', name],
     ]);
     const answers = await this.api.runAll(commands, this.state.value.filter.db);
-    if (search !== this.search) return;
-    const rows = names.map((name, i) => rowOf(name, answers[i * 2], answers[i * 2 + 1]));
-    // Omit keys that were deleted or have expired since SCAN returned them.
-    const left = rows.filter(({ type }) => type !== 'none');
-    const hasMore = this.names.size > start + PAGE_KEYS || (this.cursor !== null && names.length === PAGE_KEYS);
-    this.change({ rows: left, page, hasMore });
+    const read = names.map((name, i) => rowOf(name, answers[i * 2], answers[i * 2 + 1]));
+    const hasMore = scan.names.size > start + PAGE_KEYS || (!scan.isDone && names.length === PAGE_KEYS);
+    for (const { name, type } of read) if (type === 'none') scan.names.delete(name);
+    const rows = read.filter(({ type }) => type !== 'none');
+    if (isCurrent()) this.change({ rows, page, hasMore, error: null });
+    return rows.length === read.length;
   }
 }
 
-/** Returns the SCAN command that examines about `count` keys, starting at `cursor`. */
-export function scanCommand({ text, type }: KeyFilter, cursor: Bytes, count: number): Command {
-  const command: (Bytes | number)[] = ['SCAN', cursor, 'COUNT', count];
-  if (text !== '') command.push('MATCH', bytesOfText(isPattern(text) ? text : `*${text}*`));
-  if (type !== '') command.push('TYPE', type);
-  return command;
-}
-
-/** Returns a row even if the replies are errors, because a user may be allowed to list keys but not to access them. */
-function rowOf(name: Bytes, type: Reply | Error, ttlMs: Reply | Error): KeyRow {
+/** Returns a row even if the replies are errors, because a user may be allowed to read a key but not its metadata. */
+function rowOf(name: Bytes, type: Answer, ttlMs: Answer): KeyRow {
   return {
     name,
     type: type instanceof Error ? '' : String(type),
     ttlMs: typeof ttlMs === 'number' ? ttlMs : -1,
   };
-}
-
-function isPattern(text: string): boolean {
-  return /[*?[\]\\]/.test(text);
 }

@@ -2,13 +2,14 @@
 
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { type Bytes, shownBytes, textOfBytes } from '../byte-string.ts';
+import { type Bytes, shownName, textOfBytes } from '../byte-string.ts';
 import { KeyLink } from '../key-link.tsx';
+import { useRetry } from '../loaded-answer.ts';
+import type { PermittedApi } from '../permitted-api.ts';
 import { Refusal } from '../refusal.tsx';
-import type { ServerApi } from '../server-api.ts';
 import { percent, wholeNumber } from '../units.ts';
-import { type KeyFilter, scanCommand } from './key-list.ts';
-import { levelOf, patternOf } from './prefix-tree.ts';
+import { type KeyFilter, NameScan } from './name-scan.ts';
+import { levelOf } from './prefix-tree.ts';
 
 const KEYS_PER_STEP = 1000;
 /** One round ends when it has found this many more names, or after this many steps. */
@@ -28,41 +29,39 @@ interface ScanState {
   readonly error: Error | null;
 }
 
-class NameScan {
+/** Scans in rounds. The names of a round replace the earlier names only when it ends, so open folders stay open. */
+class TreeScan {
   readonly state = signal<ScanState>({ names: [], stage: 'busy', error: null });
-  isStopped = false;
-  private readonly api: ServerApi;
-  private readonly filter: KeyFilter;
-  private readonly names = new Set<Bytes>();
-  private bytes = 0;
-  private cursor: Bytes = '0';
+  /** Null while the tree is not shown. A round ends when its scan is no longer this one. */
+  private scan: NameScan | null = null;
 
-  constructor(api: ServerApi, filter: KeyFilter) {
-    this.api = api;
-    this.filter = filter;
+  /** Starts again with `scan`, and finds at least as many names as are shown. */
+  start(scan: NameScan): Promise<void> {
+    this.scan = scan;
+    return this.runRound(Math.max(ROUND_NAMES, this.state.value.names.length));
   }
 
-  async runRound(): Promise<void> {
-    this.state.value = { ...this.state.value, stage: 'busy' };
+  stop(): void {
+    this.scan = null;
+  }
+
+  async runRound(more: number): Promise<void> {
+    const { scan, state } = this;
+    if (scan === null) return;
+    state.value = { ...state.value, stage: 'busy' };
     try {
-      const stage = await this.scan(this.names.size + ROUND_NAMES);
-      this.state.value = { names: [...this.names], stage, error: null };
+      const stage = await this.advance(scan, scan.names.size + more);
+      if (scan === this.scan) state.value = { names: [...scan.names], stage, error: null };
     } catch (error) {
-      this.state.value = { ...this.state.value, stage: 'paused', error: error as Error };
+      if (scan === this.scan) state.value = { ...state.value, stage: 'paused', error: error as Error };
     }
   }
 
-  private async scan(wanted: number): Promise<ScanState['stage']> {
-    for (let step = 0; step < ROUND_STEPS && this.names.size < wanted && !this.isStopped; step++) {
-      const command = scanCommand(this.filter, this.cursor, KEYS_PER_STEP);
-      const [cursor, names] = (await this.api.run(command, this.filter.db)) as [Bytes, Bytes[]];
-      this.cursor = cursor;
-      for (const name of names) {
-        this.names.add(name);
-        this.bytes += name.length;
-      }
-      if (cursor === '0') return 'done';
-      if (this.names.size >= MAX_NAMES || this.bytes >= MAX_NAME_BYTES) return 'full';
+  private async advance(scan: NameScan, wanted: number): Promise<ScanState['stage']> {
+    for (let step = 0; step < ROUND_STEPS && scan.names.size < wanted && scan === this.scan; step++) {
+      await scan.step(KEYS_PER_STEP);
+      if (scan.isDone) return 'done';
+      if (scan.names.size >= MAX_NAMES || scan.bytes >= MAX_NAME_BYTES) return 'full';
     }
     return 'paused';
   }
@@ -75,16 +74,16 @@ interface TreeProps {
   readonly onList: (pattern: string) => void;
 }
 
-/** A new `filter` object starts the scan again. */
-export function KeyTree({ api, ...tree }: TreeProps & { api: ServerApi }) {
-  const scan = useMemo(() => new NameScan(api, tree.filter), [api, tree.filter]);
+/** A new `filter` object or `version` starts the scan again. */
+export function KeyTree({ api, version, ...tree }: TreeProps & { api: PermittedApi; version: number }) {
+  const scan = useMemo(() => new TreeScan(), [tree.filter]);
   const { names, stage, error } = scan.state.value;
+  const start = () => void scan.start(new NameScan(api, tree.filter));
   useEffect(() => {
-    void scan.runRound();
-    return () => {
-      scan.isStopped = true;
-    };
-  }, [scan]);
+    start();
+    return () => scan.stop();
+  }, [scan, version]);
+  useRetry(error, start);
   const count = `${wholeNumber(names.length)} ${names.length === 1 ? 'key' : 'keys'}`;
   const status = {
     busy: 'Searching …',
@@ -101,7 +100,7 @@ export function KeyTree({ api, ...tree }: TreeProps & { api: ServerApi }) {
         <span class="quiet" role="status">
           {status[stage]}
         </span>
-        <button type="button" disabled={stage !== 'paused'} onClick={() => scan.runRound()}>
+        <button type="button" disabled={stage !== 'paused'} onClick={() => scan.runRound(ROUND_NAMES)}>
           Scan more
         </button>
       </footer>
@@ -131,7 +130,7 @@ function Level({ names, prefix, ...rest }: LevelProps) {
       ))}
       {hidden === 0 ? null : (
         <li class="more">
-          <button type="button" disabled={text === null} onClick={() => rest.onList(patternOf(text ?? ''))}>
+          <button type="button" disabled={text === null} onClick={() => rest.onList(`${text}*`)}>
             {wholeNumber(hidden)} more: show as a list
           </button>
         </li>
@@ -146,7 +145,7 @@ function Folder({ label, ...level }: LevelProps & { label: Bytes }) {
   return (
     <li class="folder">
       <button type="button" aria-expanded={isOpen} onClick={() => setIsOpen(!isOpen)}>
-        <bdi class="code">{shownBytes(label)}</bdi>
+        <bdi class="code">{shownName(label)}</bdi>
         <span class="number">{wholeNumber(count)}</span>
         <span class="quiet number share">{percent(Math.round((count / level.total) * 1000) / 1000)}</span>
       </button>

@@ -20,8 +20,3 @@ export function levelOf(names: Iterable<Bytes>, prefix: Bytes): PrefixLevel {
   const sorted = [...folders].sort(([a, ofA], [b, ofB]) => ofB.length - ofA.length || (a < b ? -1 : 1));
   return { folders: sorted, keys: keys.sort() };
 }
-
-/** Returns the glob pattern that matches all names with this prefix. */
-export function patternOf(prefix: string): string {
-  return `${prefix.replace(/[*?[\]\\]/g, '\\$&')}*`;
-}

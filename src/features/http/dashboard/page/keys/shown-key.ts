@@ -1,11 +1,12 @@
 /** The key that is being displayed: the props shared by the value views, and a helper for editing the value. */
 import type { Action } from '../action-dialog.tsx';
 import type { Bytes } from '../byte-string.ts';
-import type { Command, ServerApi } from '../server-api.ts';
+import type { PermittedApi } from '../permitted-api.ts';
+import type { Command } from '../server-api.ts';
 import { writeIf } from './checked-write.ts';
 
 export interface ShownKey {
-  readonly api: ServerApi;
+  readonly api: PermittedApi;
   readonly db: number;
   readonly name: Bytes;
   /** The memory of key and value, or 0 if unknown. */

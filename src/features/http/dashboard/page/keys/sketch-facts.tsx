@@ -1,7 +1,7 @@
 /** Shows the parameters of a sketch, and the items of a top-k sketch or some quantiles of a t-digest. */
-import { useEffect, useState } from 'preact/hooks';
-import { shownBytes } from '../byte-string.ts';
+import { shownName } from '../byte-string.ts';
 import { Fact } from '../card-parts.tsx';
+import { useLoaded } from '../loaded-answer.ts';
 import { Refusal } from '../refusal.tsx';
 import { pairsOf, type Reply } from '../server-api.ts';
 import type { ShownKey } from './shown-key.ts';
@@ -23,7 +23,7 @@ async function readFacts({ api, db, name }: ShownKey, prefix: string): Promise<F
   const lists: Facts[] = [pairsOf(await api.run([`${prefix}.INFO`, name], db))];
   if (prefix === 'TOPK') {
     const items = pairsOf(await api.run(['TOPK.LIST', name, 'WITHCOUNT'], db)).slice(0, MAX_ITEMS);
-    lists.push(items.map(([item, count]) => [shownBytes(item), count]));
+    lists.push(items.map(([item, count]) => [shownName(item), count]));
   } else if (prefix === 'TDIGEST') {
     const values = (await api.run(['TDIGEST.QUANTILE', name, ...QUANTILES], db)) as Reply[];
     lists.push(values.map((value, i) => [`Quantile ${QUANTILES[i]}`, value]));
@@ -34,21 +34,17 @@ async function readFacts({ api, db, name }: ShownKey, prefix: string): Promise<F
 /** Reads the sketch again when `version` changes. */
 export function SketchFacts({ type, ...shown }: ShownKey & { type: string }) {
   const [title, prefix] = SKETCH_KINDS[type];
-  const [loaded, setLoaded] = useState<Facts[] | Error>([]);
-  // Reload after each change.
-  useEffect(
-    () => void readFacts(shown, prefix).then(setLoaded, setLoaded),
-    [shown.api, shown.db, shown.name, shown.version, prefix],
-  );
+  const { api, db, name, version } = shown;
+  const { value: lists, error } = useLoaded(() => readFacts(shown, prefix), [api, db, name, version, prefix]);
   return (
     <div class="value">
       <header>
         <h3>{title}</h3>
       </header>
-      {loaded instanceof Error ? (
-        <Refusal error={loaded} />
+      {error !== null ? (
+        <Refusal error={error} />
       ) : (
-        loaded.map((facts, list) => (
+        lists?.map((facts, list) => (
           <dl class="facts" key={list}>
             {facts.map(([fact, value]) => (
               <Fact key={fact} name={fact}>

@@ -1,8 +1,9 @@
 /** The value of a string: text, formatted JSON, or bytes. */
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import type { Action } from '../action-dialog.tsx';
 import { type Bytes, beginningOf, bytesOfText, isEditable, isText, textOfBytes } from '../byte-string.ts';
 import { indentJson } from '../indent-json.ts';
+import { useLoaded } from '../loaded-answer.ts';
 import { Refusal } from '../refusal.tsx';
 import { shortBytes } from '../units.ts';
 import { type ShownKey, saveUnlessChanged } from './shown-key.ts';
@@ -14,35 +15,33 @@ interface Loaded {
   readonly value: Bytes;
   /** The length of the whole value. */
   readonly length: number;
+  readonly mayEdit: boolean;
+}
+
+async function load({ api, db, name }: ShownKey): Promise<Loaded> {
+  const [length, value] = await api.runAll(
+    [
+      ['STRLEN', name],
+      // Read one extra byte, to detect whether the truncation splits a UTF-8 sequence.
+      ['GETRANGE', name, 0, SHOWN_BYTES],
+    ],
+    db,
+  );
+  if (value instanceof Error) throw value;
+  if (length instanceof Error) throw length;
+  const [mayEdit] = await api.mayRun([[['SET', name, '', 'KEEPTTL', 'IFEQ', '']]], db);
+  return { value: beginningOf(String(value), SHOWN_BYTES), length: Number(length), mayEdit };
 }
 
 /** Shows at most the first 64 KiB, or 4 KiB of binary data. Only a text that is shown whole can be edited. */
 export function StringValue(shown: ShownKey) {
   const { api, db, name, version, ask } = shown;
-  const [loaded, setLoaded] = useState<Loaded | null>(null);
-  const [error, setError] = useState<Error | null>(null);
+  const { value: loaded, error } = useLoaded(() => load(shown), [api, db, name, version]);
   const [isFormatted, setIsFormatted] = useState(true);
-  // Reload after each change.
-  useEffect(() => {
-    const read = async () => {
-      const [length, value] = await api.runAll(
-        [
-          ['STRLEN', name],
-          // Read one extra byte, to detect whether the truncation splits a UTF-8 sequence.
-          ['GETRANGE', name, 0, SHOWN_BYTES],
-        ],
-        db,
-      );
-      if (value instanceof Error) throw value;
-      setLoaded({ value: beginningOf(String(value), SHOWN_BYTES), length: Number(length) });
-      setError(null);
-    };
-    read().catch(setError);
-  }, [api, db, name, version]);
 
   if (error !== null) return <Refusal error={error} />;
   if (loaded === null) return null;
-  const { value, length } = loaded;
+  const { value, length, mayEdit } = loaded;
   const isWhole = value.length >= length;
   const text = isText(value) ? textOfBytes(value) : null;
   const json = text === null || !isWhole ? null : indentJson(text);
@@ -59,7 +58,7 @@ export function StringValue(shown: ShownKey) {
             Format JSON
           </label>
         )}
-        {isWhole && isEditable(value) ? (
+        {mayEdit && isWhole && isEditable(value) ? (
           <button type="button" onClick={() => ask(editString(shown, value))}>
             Edit
           </button>

@@ -8,6 +8,8 @@ import { type Command, pairsOf, type Reply } from '../server-api.ts';
 export interface ValueRow {
   /** The cells, one for each column. */
   readonly cells: readonly Bytes[];
+  /** The element's own time to live in milliseconds. It is negative or absent if there is none. */
+  readonly ttlMs?: number;
 }
 
 export interface ValuePage {
@@ -36,8 +38,18 @@ export interface ValueKind {
     readonly write: (key: Bytes, row: ValueRow, value: Bytes) => Command;
   };
   readonly remove?: (key: Bytes, row: ValueRow) => Command;
-  /** The columns that a new element needs. */
-  readonly add?: { readonly columns: readonly number[]; readonly write: (key: Bytes, values: Bytes[]) => Command };
+  readonly add?: {
+    /** The columns that a new element needs. */
+    readonly columns: readonly number[];
+    /** Returns a command that changes nothing and replies 0 if the element exists, unless there is a `read`. */
+    readonly write: (key: Bytes, values: Bytes[]) => Command;
+    /** For a `write` that would overwrite: returns the command that replies nil if the element does not exist. */
+    readonly read?: (key: Bytes, values: Bytes[]) => Command;
+  };
+  /** Returns the command that replies with the time to live of each row. */
+  readonly expiries?: (key: Bytes, rows: readonly ValueRow[]) => Command;
+  /** True if the key still exists after its last element is removed. */
+  readonly canBeEmpty?: boolean;
 }
 
 const rowsOf = (cells: Bytes[][]): ValueRow[] => cells.map((row) => ({ cells: row }));
@@ -92,7 +104,11 @@ const array: ValueKind = {
     write: (key, { cells }, value) => ['ARSET', key, cells[0], value],
   },
   remove: (key, { cells }) => ['ARDEL', key, cells[0]],
-  add: { columns: [0, 1], write: (key, [index, value]) => ['ARSET', key, index, value] },
+  add: {
+    columns: [0, 1],
+    read: (key, [index]) => ['ARGET', key, index],
+    write: (key, [index, value]) => ['ARSET', key, index, value],
+  },
 };
 
 const hash: ValueKind = {
@@ -108,10 +124,12 @@ const hash: ValueKind = {
   edit: {
     column: 1,
     read: (key, { cells }) => ['HGET', key, cells[0]],
-    write: (key, { cells }, value) => ['HSET', key, cells[0], value],
+    // HSET would remove the time to live of the field.
+    write: (key, { cells }, value) => ['HSETEX', key, 'KEEPTTL', 'FIELDS', 1, cells[0], value],
   },
   remove: (key, { cells }) => ['HDEL', key, cells[0]],
-  add: { columns: [0, 1], write: (key, [field, value]) => ['HSET', key, field, value] },
+  add: { columns: [0, 1], write: (key, [field, value]) => ['HSETNX', key, field, value] },
+  expiries: (key, rows) => ['HPTTL', key, 'FIELDS', rows.length, ...rows.map(({ cells }) => cells[0])],
 };
 
 const set: ValueKind = {
@@ -144,7 +162,7 @@ const sortedSet: ValueKind = {
     write: (key, { cells }, score) => ['ZADD', key, 'XX', score, cells[0]],
   },
   remove: (key, { cells }) => ['ZREM', key, cells[0]],
-  add: { columns: [0, 1], write: (key, [member, score]) => ['ZADD', key, score, member] },
+  add: { columns: [0, 1], write: (key, [member, score]) => ['ZADD', key, 'NX', score, member] },
 };
 
 /** A stream is shown newest first. The fields of an entry are joined to one text for the screen. */
@@ -161,6 +179,7 @@ const stream: ValueKind = {
     return { rows: rowsOf(cells), next: cells.length < max ? null : `(${cells[cells.length - 1][0]}` };
   },
   remove: (key, { cells }) => ['XDEL', key, cells[0]],
+  canBeEmpty: true,
 };
 
 function fieldsText(fields: Reply): Bytes {

@@ -39,7 +39,7 @@ export function chartOptions(
   onPoint: (index: number | null) => void,
 ): uPlot.Options {
   const { lines, isLogarithmic, highest } = form;
-  const colour = (name: string) => getComputedStyle(element).getPropertyValue(`--${name}`);
+  const colour = coloursOf(element);
   return {
     ...sizeOf(element),
     padding: [8, RIGHT, 0, 0],
@@ -65,15 +65,26 @@ export function chartOptions(
   };
 }
 
+/** Returns a function that gives the current value of a colour of the style sheets, by its name without `--`. */
+export function coloursOf(element: HTMLElement): (name: string) => string {
+  return (name) => getComputedStyle(element).getPropertyValue(`--${name}`);
+}
+
+/** Returns the font and the colours that all axes have. */
+export function axisStyle(colour: (name: string) => string): uPlot.Axis {
+  return {
+    font: '11px system-ui, sans-serif',
+    stroke: () => colour('quiet'),
+    grid: { stroke: () => colour('grid'), width: 1 },
+    ticks: { show: false },
+  };
+}
+
 function axesOf(
   { format, isLogarithmic, isBytes, highest }: ChartForm,
   colour: (name: string) => string,
 ): uPlot.Axis[] {
-  const both: uPlot.Axis = {
-    font: '11px system-ui, sans-serif',
-    stroke: () => colour('quiet'),
-    ticks: { show: false },
-  };
+  const both = axisStyle(colour);
   const time: uPlot.Axis = {
     ...both,
     grid: { show: false },
@@ -87,7 +98,6 @@ function axesOf(
   };
   const value: uPlot.Axis = {
     ...both,
-    grid: { stroke: () => colour('grid'), width: 1 },
     size: 58,
     space: 28,
     incrs: isBytes ? BYTE_STEPS : highest === 1 ? SHARE_STEPS : NUMBER_STEPS,

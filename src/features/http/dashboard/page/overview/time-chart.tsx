@@ -5,8 +5,8 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import type { Sample } from '../../load-sample.ts';
-import { onThemeChange } from '../theme-choice.tsx';
-import { type ChartForm, chartOptions, clockTime, columnsOf, sizeOf } from './chart-options.ts';
+import { type ChartForm, chartOptions, clockTime, columnsOf } from './chart-options.ts';
+import { fitToPage } from './fitted-plot.ts';
 
 interface TimeChartProps extends ChartForm {
   readonly title: string;
@@ -36,14 +36,7 @@ export function TimeChart(props: TimeChartProps) {
     };
     const made = new uPlot(chartOptions(props, element, rangeOf, setPointed), columnsOf(lines, samples), element);
     chart.current = made;
-    const resized = new ResizeObserver(() => made.setSize(sizeOf(element)));
-    resized.observe(element);
-    const endColours = onThemeChange(() => made.redraw(false));
-    return () => {
-      resized.disconnect();
-      endColours();
-      made.destroy();
-    };
+    return fitToPage(made, element);
   }, []);
 
   useEffect(() => chart.current?.setData(columnsOf(lines, samples)), [samples, rangeMs]);

@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { beginningOf, bytesOfText, shownBytes } from '../byte-string.ts';
 import { wordsOf } from '../console/command-line.ts';
 import { KeyLink } from '../key-link.tsx';
+import { PermittedApi } from '../permitted-api.ts';
 import { Refusal } from '../refusal.tsx';
 import { type Login, type Reply, ServerApi } from '../server-api.ts';
 import { wholeNumber } from '../units.ts';
@@ -35,7 +36,7 @@ export function QueryCard({ login, index }: { login: Login; index: IndexInfo }) 
     if (question instanceof Error) return setOutcome(question);
     setIsRunning(true);
     // The user entered this query, so it counts as ordinary load in the charts.
-    await new ServerApi(login, true)
+    await new PermittedApi(new ServerApi(login, true))
       .run(commandOf(index, question))
       .then((reply) => ({ question, page: resultPageOf(index, question, reply) }))
       .then(setOutcome, setOutcome);

@@ -1,7 +1,9 @@
 /** The indexes of the server, and the state and the schema of one of them. */
 import { useEffect, useState } from 'preact/hooks';
-import { type Bytes, shownBytes } from '../byte-string.ts';
+import { type Bytes, shownBytes, shownName } from '../byte-string.ts';
 import { Fact } from '../card-parts.tsx';
+import { useRetry } from '../loaded-answer.ts';
+import { type PermittedApi, usePermittedApi } from '../permitted-api.ts';
 import { usePolled } from '../polled-answer.ts';
 import { Refusal } from '../refusal.tsx';
 import type { ServerApi } from '../server-api.ts';
@@ -14,7 +16,8 @@ import { type IndexField, type IndexInfo, indexInfoOf } from './search-model.ts'
 const EVERY_MS = 5000;
 
 /** Polls the list of indexes every five seconds. `chosen` is the name of the index to show, or null for none. */
-export function SearchView({ api, chosen }: { api: ServerApi; chosen: Bytes | null }) {
+export function SearchView({ api: server, chosen }: { api: ServerApi; chosen: Bytes | null }) {
+  const api = usePermittedApi(server);
   const { value: names, error } = usePolled(EVERY_MS, async () => ((await api.run(['FT._LIST'])) as Bytes[]).sort());
   // A user who may search may lack permission to run INFO. In that case the statistics are hidden, and no error is
   // shown.
@@ -37,7 +40,7 @@ export function SearchView({ api, chosen }: { api: ServerApi; chosen: Bytes | nu
           {names?.map((name) => (
             <li key={name}>
               <a href={addressOf({ view: 'search', db: 0, key: name })} aria-current={name === chosen || undefined}>
-                <bdi>{shownBytes(name) || 'empty name'}</bdi>
+                <bdi>{shownName(name) || 'empty name'}</bdi>
               </a>
             </li>
           ))}
@@ -55,7 +58,7 @@ export function SearchView({ api, chosen }: { api: ServerApi; chosen: Bytes | nu
  * Shows one index. FT.INFO is not polled, because it blocks while the index is being built, and it would keep a
  * TEMPORARY index alive.
  */
-function Index({ api, name }: { api: ServerApi; name: Bytes }) {
+function Index({ api, name }: { api: PermittedApi; name: Bytes }) {
   const [index, setIndex] = useState<IndexInfo | null>(null);
   const [error, setError] = useState<Error | null>(null);
   const [isWaiting, setIsWaiting] = useState(true);
@@ -66,12 +69,13 @@ function Index({ api, name }: { api: ServerApi; name: Bytes }) {
     setIsWaiting(false);
   };
   useEffect(() => void load(), [api, name]);
+  useRetry(error, () => void load());
   return (
     <>
       <section class="card" aria-labelledby="index-name">
         <header>
           <h2 id="index-name">
-            Index <bdi>{shownBytes(name)}</bdi>
+            Index <bdi>{shownName(name)}</bdi>
           </h2>
           {error === null ? <span class="tag">{isWaiting ? 'waiting until it is built' : 'built'}</span> : null}
           <button type="button" disabled={isWaiting} onClick={load}>
@@ -86,7 +90,7 @@ function Index({ api, name }: { api: ServerApi; name: Bytes }) {
           </>
         )}
       </section>
-      {index === null ? null : <QueryCard login={api.login} index={index} />}
+      {index === null ? null : <QueryCard login={api.server.login} index={index} />}
     </>
   );
 }
@@ -95,7 +99,7 @@ function IndexFacts({ index }: { index: IndexInfo }) {
   return (
     <dl class="facts">
       <Fact name="Type">{index.keyType}</Fact>
-      <Fact name="Prefixes">{index.prefixes.map(shownBytes).join(', ') || 'all keys'}</Fact>
+      <Fact name="Prefixes">{index.prefixes.map(shownName).join(', ') || 'all keys'}</Fact>
       <Fact name="Documents">{wholeNumber(index.documents)}</Fact>
       <Fact name="Terms">{wholeNumber(index.terms)}</Fact>
       <Fact name="Failed to index">
