@@ -230,11 +230,17 @@ export class HttpClient implements ReplySink {
     return this.connection!.session;
   }
 
+  /** Makes `sink` the receiver of the session's replies and of its end. Returns false if it has already ended. */
+  attach(sink: ReplySink): boolean {
+    // The server may have closed the connection while the request was read.
+    if (this.connection === null) sink.onClosed();
+    else this.sink = sink;
+    return this.connection !== null;
+  }
+
   /** Runs commands for the current request. */
   run(commands: readonly CommandWords[], sink: ReplySink): void {
-    // The server may have closed the connection while the request was read.
-    if (this.connection === null) return sink.onClosed();
-    this.sink = sink;
+    if (!this.attach(sink)) return;
     if (!this.isDashboardRequest || commands.length > MAX_MEASURED_COMMANDS) return this.send(commands);
     // Send the commands one at a time, because a quantum that runs too long continues in a later event loop turn, where
     // it would not be measured.
@@ -273,6 +279,11 @@ export class HttpClient implements ReplySink {
   /** Reports that the HTTP client has consumed `bytes` of the replies. See `CommandConnection.taken`. */
   taken(bytes: number): void {
     this.connection?.taken(bytes);
+  }
+
+  /** Ends the session after its last reply, and cancels a blocked command. See `CommandConnection.onEnd`. */
+  endInput(): void {
+    this.connection?.onEnd();
   }
 
   /** Closes the session. The next request opens a new one. */

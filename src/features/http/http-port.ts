@@ -5,14 +5,16 @@
  *
  * It does not listen on a port: the worker passes it connections that have already been accepted.
  */
-import { createServer, type Server, type ServerResponse } from 'node:http';
+import { createServer, type Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { HEAP_SHARE, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
 import { mayRun } from '../../engine/api/session/permission.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { Args } from '../../resp/args.ts';
 import { checkCsrfProtection, checkOrigin } from './browser-guard.ts';
 import type { DashboardStats, HttpWorker } from './command-connection.ts';
+import { handshakeAuthorization, isConsoleHandshake } from './dashboard/console-socket.ts';
 import { DashboardLoad } from './dashboard-load.ts';
 import { HttpClient } from './http-client.ts';
 import { HttpExchange } from './http-exchange.ts';
@@ -70,12 +72,14 @@ export class HttpPort {
         maxHeaderSize: MAX_HEADER_BYTES,
         IncomingMessage: IncomingRequest,
         requireHostHeader: false,
+        shouldUpgradeCallback: isConsoleHandshake,
       },
       (request, response) => this.onRequest(request, response),
     );
     // By default, Node.js itself responds to an unknown Expect header (and to a missing Host header, see
     // `requireHostHeader`). Those responses would accumulate outside the limits of HttpClient.
     this.server.on('checkExpectation', (request, response) => this.onRequest(request, response));
+    this.server.on('upgrade', (request, stream, head) => this.onUpgrade(request, stream, head));
     this.server.maxHeadersCount = MAX_HEADERS + 1;
     // Emitting 'listening' starts the server's periodic timeout checks, although the server never listens.
     this.server.emit('listening');
@@ -117,7 +121,29 @@ export class HttpPort {
   /** Closes all connections. */
   close(): void {
     this.server.close();
-    this.server.closeAllConnections();
+    // `closeAllConnections` would miss the WebSockets.
+    for (const socket of this.clients.keys()) socket.destroy();
+  }
+
+  /**
+   * Handles a WebSocket handshake like any other request, so that the same access control applies. node:http has
+   * released the socket, and has created no response.
+   */
+  private onUpgrade(request: IncomingRequest, stream: Duplex, head: Buffer): void {
+    const { socket } = request;
+    // A handshake has no body, and is not pipelined with other data.
+    if (stream !== socket || head.length > 0) return void stream.destroy();
+    const response = new ServerResponse(request);
+    try {
+      response.assignSocket(socket);
+    } catch {
+      // The response to an earlier request is still being sent.
+      return void socket.destroy();
+    }
+    response.shouldKeepAlive = false;
+    response.on('finish', () => socket.destroySoon());
+    request.headers.authorization = handshakeAuthorization(request);
+    this.onRequest(request, response);
   }
 
   private onRequest(request: IncomingRequest, response: ServerResponse): void {
@@ -169,7 +195,7 @@ function isAllowed(exchange: HttpExchange, route: Route): boolean {
   client.recordSender(request.headers['skein-dashboard'] !== undefined);
   // A user without a password accepts any token, so the token did not rule out CSRF. Repeat the check without it.
   if (session.user.hasNoPassword && !passesGuard(exchange, route, true)) return false;
-  if (route.needs === 'commands' || mayRunInfo(session)) return true;
+  if (route.needs === 'commands' || route.needs === 'socket' || mayRunInfo(session)) return true;
   exchange.fail(403, `NOPERM User ${session.user.name} has no permissions to run the 'info' command`);
   return false;
 }

@@ -3,6 +3,7 @@
  * REST API.
  */
 
+import { answerConsole } from './dashboard/console-socket.ts';
 import { streamEvents } from './event-streams.ts';
 import { answerLiveness, answerReadiness } from './health-checks.ts';
 import type { HttpExchange } from './http-exchange.ts';
@@ -15,9 +16,9 @@ export interface Route {
   /**
    * The access control of the route. 'nobody' requires no authentication. 'info' requires a user who may run INFO, and
    * so does 'metrics' unless http-open-metrics is set. 'commands' requires a user and CSRF protection, because the
-   * route runs commands.
+   * route runs commands. 'socket' requires a user, and the route must itself refuse anything but a WebSocket handshake.
    */
-  readonly needs: 'nobody' | 'info' | 'metrics' | 'commands';
+  readonly needs: 'nobody' | 'info' | 'metrics' | 'commands' | 'socket';
   /**
    * The request handler. It must complete the exchange, for example with `exchange.send`. A rejected promise becomes
    * status 500.
@@ -41,10 +42,12 @@ const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
   ['pipeline', { methods: WRITE, needs: 'commands', answer: runPipeline }],
   ['multi-exec', { methods: WRITE, needs: 'commands', answer: runTransaction }],
   ['dashboard', { methods: READ, needs: 'nobody', answer: answerDashboard }],
+  ['console', { methods: ['GET'], needs: 'socket', answer: answerConsole }],
   ...['subscribe', 'psubscribe', 'monitor'].map((name) => [name, STREAM] as const),
   ['metrics', { methods: READ, needs: 'metrics', answer: answerMetrics }],
   ['figures', { methods: READ, needs: 'info', answer: answerStats }],
   ['compression-estimate', { methods: WRITE, needs: 'commands', answer: answerCompressionEstimate }],
+  ['dashboard-data', { methods: WRITE, needs: 'commands', answer: answerDashboardData }],
 ]);
 
 const HOME: Route = { methods: READ, needs: 'nobody', answer: (exchange) => exchange.redirect('/dashboard/') };
@@ -63,6 +66,11 @@ async function answerDashboard(exchange: HttpExchange): Promise<void> {
 async function answerCompressionEstimate(exchange: HttpExchange): Promise<void> {
   const { answerEstimate } = await import('./dashboard/estimate-answer.ts');
   await answerEstimate(exchange);
+}
+
+async function answerDashboardData(exchange: HttpExchange): Promise<void> {
+  const { answerData } = await import('./dashboard/data-routes.ts');
+  answerData(exchange);
 }
 
 /** Returns the route for a path without its query. The caller must check that the route allows the method. */

@@ -43,7 +43,7 @@ function queryWords(query: string): string[] {
  * Reads and parses the JSON body, and passes the value to `take`. Responds with status 413 instead if the body is too
  * large.
  */
-function readJson(exchange: HttpExchange, take: (value: unknown) => void): void {
+export function readJson(exchange: HttpExchange, take: (value: unknown) => void): void {
   exchange.readBody((body) => {
     if (jsonFitsHeap(body)) take(parseJson(body));
     else exchange.fail(413, 'OOM the body needs more memory than the heap limit allows');

@@ -26,6 +26,11 @@ export interface CommandConnection {
   run(buf: Buffer, start: number, end: number): void;
   /** Reports that the sink has consumed `bytes` of the bytes that it retained. */
   taken(bytes: number): void;
+  /**
+   * Reports that the client will send nothing more. A blocked command is cancelled, the other commands are still
+   * answered, and the connection then closes.
+   */
+  onEnd(): void;
   /** Reports that the client has disconnected. See Connection.onClose. */
   onClose(): void;
   /** Closes the connection now, and discards the commands that have not run. */

@@ -105,6 +105,7 @@ export class WorkerClients {
       session,
       run: (buf, start, end) => void connection.onBytes(buf, start, end),
       taken: (bytes) => local.taken(bytes),
+      onEnd: () => connection.onEnd(),
       onClose: () => {
         local.destroy();
         connection.onClose();

@@ -1,9 +1,13 @@
 /** The dashboard in a real Chromium. */
-import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core';
 import { expect } from 'vitest';
+import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { freePort, ServerGroup, type ServerProcess, type StartOptions } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 import { launchChromium } from './chromium.ts';
+
+const FAILED_REQUEST = /^(Failed to load resource|WebSocket connection to .* failed)/;
 
 export interface OpenPage {
   readonly page: Page;
@@ -13,8 +17,32 @@ export interface OpenPage {
   readonly foreign: readonly string[];
 }
 
+/** Fills in the sign-in form, and submits it. */
+export async function signIn(page: Page, user: string, password: string): Promise<void> {
+  await page.getByRole('textbox', { name: 'User name' }).fill(user);
+  await page.getByRole('textbox', { name: 'Password' }).fill(password);
+  await page.getByRole('button', { name: 'Sign in' }).click();
+}
+
+/** Enters a line in the console, and returns the locator of the line with its reply. */
+export async function enterLine(page: Page, line: string): Promise<Locator> {
+  const input = page.getByRole('textbox', { name: 'Command' });
+  await input.fill(line);
+  const entries = page.getByRole('log').locator('.entry');
+  const earlier = await entries.count();
+  await input.press('Enter');
+  return entries.nth(earlier);
+}
+
+/** Waits until exactly `count` clients are blocked on the server of `client`. */
+export function untilBlocked(client: RespClient, count: number): Promise<void> {
+  return waitUntil(`${count} blocked clients`, async () =>
+    String(await client.must('INFO', 'clients')).includes(`\nblocked_clients:${count}\r`),
+  );
+}
+
 export class DashboardTests {
-  private readonly servers = new ServerGroup();
+  readonly servers = new ServerGroup();
   private browser: Browser | null = null;
   readonly pages: OpenPage[] = [];
 
@@ -34,8 +62,7 @@ export class DashboardTests {
     page.on('console', (message) => {
       // Ignores failed requests, because rejected logins and lost connections are expected and the page displays them
       // itself.
-      if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
-        errors.push(message.text());
+      if (message.type() === 'error' && !FAILED_REQUEST.test(message.text())) errors.push(message.text());
     });
     page.on('request', (request) => {
       if (!request.url().startsWith(new URL(address).origin)) foreign.push(request.url());

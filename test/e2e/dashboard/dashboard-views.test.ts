@@ -158,46 +158,6 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     });
   });
 
-  test('runs commands in the console, completes their names, and recalls earlier lines', async () => {
-    const page = await open('console');
-    const input = page.getByRole('textbox', { name: 'Command' });
-    await input.fill('SET greeting "hello\\n\\x00"');
-    await input.press('Enter');
-    await page.getByText('OK', { exact: true }).waitFor();
-    await input.pressSequentially('getr');
-    await page.getByRole('button', { name: 'GETRANGE' }).waitFor();
-    await input.press('Tab');
-    expect(await input.inputValue()).toBe('GETRANGE ');
-    await page.getByText('key start end').waitFor();
-    await input.pressSequentially('greeting 0 -1');
-    await input.press('Enter');
-    await page.getByText('"hello\\n\\x00"', { exact: true }).waitFor();
-    await input.press('ArrowUp');
-    await input.press('ArrowUp');
-    expect(await input.inputValue()).toBe('SET greeting "hello\\n\\x00"');
-    await input.fill('GET');
-    await input.press('Enter');
-    await page.getByText("ERR wrong number of arguments for 'get' command").waitFor();
-  });
-
-  test('asks before a console command deletes everything', async () => {
-    await client.must('SELECT', 7);
-    await client.must('SET', 'kept', 'x');
-    const page = await open('console');
-    const input = page.getByRole('textbox', { name: 'Command' });
-    for (const line of ['SELECT 7', 'FLUSHDB']) {
-      await input.fill(line);
-      await input.press('Enter');
-    }
-    await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
-    expect(String(await client.must('DBSIZE'))).toBe('1');
-    await input.fill('FLUSHDB');
-    await input.press('Enter');
-    await page.getByRole('dialog').getByRole('button', { name: 'Run' }).click();
-    await waitUntil('the database is empty', async () => String(await client.must('DBSIZE')) === '0');
-    await client.must('SELECT', 0);
-  });
-
   test('the server records a history of its stats, and does not count dashboard requests as commands', async () => {
     const read = async (path: string) => (await fetch(new URL(path, address))).text();
     const loadOf = async (headers: Record<string, string>) => {

@@ -8,6 +8,7 @@ import { KeyBrowser } from './keys/key-browser.tsx';
 import type { LiveState } from './live-stats.ts';
 import type { Session } from './login-session.ts';
 import { Overview } from './overview/overview.tsx';
+import { type PermittedCommands, PermittedContext } from './permitted-commands.ts';
 import { SearchView } from './search/search-view.tsx';
 import { CommandError, type NotReady } from './server-api.ts';
 import type { InfoFields } from './server-snapshot.ts';
@@ -16,30 +17,66 @@ import { TopologyView } from './topology/topology-view.tsx';
 import { shortDuration } from './units.ts';
 import { addressOf, type Route, type View, watchRoute } from './view-route.ts';
 
-/** The icon paths use a 24 x 24 view box. */
-const TABS: readonly { view: View; name: string; icon: string }[] = [
-  { view: 'overview', name: 'Overview', icon: 'M3 13h4l3-8 4 14 3-6h4' },
-  { view: 'topology', name: 'Topology', icon: 'M9 3h6v5H9zM3 16h6v5H3zM15 16h6v5h-6zM12 8v4M6 16v-4h12v4' },
-  { view: 'clients', name: 'Clients', icon: 'M9 3v5M15 3v5M6 8h12v3a6 6 0 0 1-12 0zM12 17v4' },
+interface Tab {
+  readonly view: View;
+  readonly name: string;
+  /** The view is offered to a user who may run one of these commands, and to every user if there are none. */
+  readonly commands: readonly string[];
+  /** An SVG path in a 24 x 24 view box. */
+  readonly icon: string;
+}
+
+const TABS: readonly Tab[] = [
+  { view: 'overview', name: 'Overview', commands: ['info'], icon: 'M3 13h4l3-8 4 14 3-6h4' },
+  {
+    view: 'topology',
+    name: 'Topology',
+    commands: ['info'],
+    icon: 'M9 3h6v5H9zM3 16h6v5H3zM15 16h6v5h-6zM12 8v4M6 16v-4h12v4',
+  },
+  {
+    view: 'clients',
+    name: 'Clients',
+    commands: ['client|list'],
+    icon: 'M9 3v5M15 3v5M6 8h12v3a6 6 0 0 1-12 0zM12 17v4',
+  },
   {
     view: 'hot-spots',
     name: 'Hot spots',
+    commands: ['hotkeys|get', 'slowlog|get', 'scan'],
     icon: 'M12 3c1 4 6 6 6 11a6 6 0 0 1-12 0c0-2 1-3 2-4 0 2 1 3 2 3 1-3 0-6 2-10z',
   },
-  { view: 'keys', name: 'Keys', icon: 'M4 6h16M4 12h16M4 18h10' },
-  { view: 'search', name: 'Search', icon: 'M4 10a6 6 0 1 0 12 0 6 6 0 1 0-12 0M15 15l5 5' },
-  { view: 'console', name: 'Console', icon: 'M4 6l6 6-6 6M12 18h8' },
+  { view: 'keys', name: 'Keys', commands: ['scan'], icon: 'M4 6h16M4 12h16M4 18h10' },
+  {
+    view: 'search',
+    name: 'Search',
+    commands: ['ft._list', 'ft.info'],
+    icon: 'M4 10a6 6 0 1 0 12 0 6 6 0 1 0-12 0M15 15l5 5',
+  },
+  { view: 'console', name: 'Console', commands: [], icon: 'M4 6l6 6-6 6M12 18h8' },
 ];
+
+function permittedTabs(permitted: PermittedCommands): Tab[] {
+  return TABS.filter(({ commands }) => commands.length === 0 || commands.some((name) => permitted.has(name)));
+}
+
+/** Returns `route` if its view is among `tabs`, and otherwise the most useful view that is. */
+function permittedRoute(route: Route, tabs: readonly Tab[]): Route {
+  const isOffered = (view: View) => tabs.some((tab) => tab.view === view);
+  if (isOffered(route.view)) return route;
+  return { view: (['overview', 'keys'] as const).find(isOffered) ?? 'console', db: 0, key: null };
+}
 
 interface AppFrameProps {
   readonly session: Session;
   readonly onSignOut: () => void;
 }
 
-/** Shows the view selected by the URL fragment, and keeps the document title up to date. */
+/** Shows the view selected by the URL fragment if the user may use it, and keeps the document title up to date. */
 export function AppFrame({ session, onSignOut }: AppFrameProps) {
   const [routes] = useState(watchRoute);
-  const route = routes.value;
+  const tabs = permittedTabs(session.permitted);
+  const route = permittedRoute(routes.value, tabs);
   const state = session.live.state.value;
   const reasons = session.live.reasons.value;
   const isReady = reasons.length === 0;
@@ -54,7 +91,7 @@ export function AppFrame({ session, onSignOut }: AppFrameProps) {
           Skein
         </a>
         <nav aria-label="Views">
-          {TABS.map(({ view, name, icon }) => (
+          {tabs.map(({ view, name, icon }) => (
             <a
               key={view}
               href={addressOf({ view, db: 0, key: null })}
@@ -70,16 +107,18 @@ export function AppFrame({ session, onSignOut }: AppFrameProps) {
         <ServerState state={state} isReady={isReady} diagnosis={session.live.diagnosis.value} />
         <ThemeChoice />
         <span class="user">
-          <span class="name">{session.api.login.user}</span>
+          <span class="name">{session.api.login.user || 'default'}</span>
           <button type="button" onClick={onSignOut}>
             Sign out
           </button>
         </span>
       </header>
-      <Banners state={state} reasons={reasons} view={route.view} />
+      <Banners state={state} reasons={reasons} />
       <main class={route.view}>
         <h1 class="unseen">{TABS.find(({ view }) => view === route.view)?.name}</h1>
-        <CurrentView session={session} route={route} />
+        <PermittedContext.Provider value={session.permitted}>
+          <CurrentView session={session} route={route} />
+        </PermittedContext.Provider>
       </main>
     </>
   );
@@ -122,16 +161,10 @@ function ServerState({ state: { now, failure }, isReady, diagnosis }: ServerStat
 interface BannersProps {
   readonly state: LiveState;
   readonly reasons: readonly NotReady[];
-  readonly view: View;
 }
 
-/**
- * Shows why the server is not ready, whether its disk is slow, and why statistics are missing or stale. If the server
- * rejects the statistics request, the error appears only in the views that use the statistics.
- */
-function Banners({ state: { now, failure }, reasons, view }: BannersProps) {
-  const isRefusal = failure instanceof CommandError;
-  const isShown = failure !== null && (!isRefusal || view === 'overview' || view === 'topology');
+/** Shows why the server is not ready, whether its disk is slow, and why statistics are missing or stale. */
+function Banners({ state: { now, failure }, reasons }: BannersProps) {
   return (
     <div class="banner" role="status">
       {reasons.map(({ reason, text }) => (
@@ -141,7 +174,7 @@ function Banners({ state: { now, failure }, reasons, view }: BannersProps) {
         </p>
       ))}
       {now !== null && failure === null ? <SlowDiskBanners info={now.info} /> : null}
-      {isShown ? <p>{isRefusal ? refusalText(failure) : `${failure.message} Trying again …`}</p> : null}
+      {failure === null ? null : <p>{failureText(failure)}</p>}
     </div>
   );
 }
@@ -159,7 +192,8 @@ function SlowDiskBanners({ info }: { info: InfoFields }) {
   );
 }
 
-function refusalText(error: CommandError): string {
+function failureText(error: Error): string {
+  if (!(error instanceof CommandError)) return `${error.message} Trying again …`;
   if (error.isForbidden) return `This user is not allowed to view server statistics. ${error.message}`;
   return error.message;
 }

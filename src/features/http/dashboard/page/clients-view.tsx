@@ -2,6 +2,8 @@
 import { useState } from 'preact/hooks';
 import { type Action, ActionDialog } from './action-dialog.tsx';
 import { shownBytes } from './byte-string.ts';
+import { PermittedApi } from './permitted-api.ts';
+import { usePermittedCommands } from './permitted-commands.ts';
 import { usePolled } from './polled-answer.ts';
 import { Refusal } from './refusal.tsx';
 import type { ServerApi } from './server-api.ts';
@@ -34,7 +36,7 @@ const NUMBERS = [
 ];
 
 async function readClients(api: ServerApi): Promise<Client[]> {
-  const lines = String(await api.run(['CLIENT', 'LIST'])).split('\n');
+  const lines = String(await new PermittedApi(api).run(['CLIENT', 'LIST'])).split('\n');
   // The dashboard's own connections stay in the list, because any client can claim to be one of them.
   return lines.filter((line) => line !== '').map((line) => textsOf(line, ' '));
 }
@@ -49,6 +51,7 @@ export function ClientsView({ api }: { api: ServerApi }) {
   const [text, setText] = useState('');
   const [order, setOrder] = useState(NUMBERS[0].field);
   const [action, setAction] = useState<Action | null>(null);
+  const mayKill = usePermittedCommands().has('client|kill');
   const found = (value ?? []).filter((client) => matches(client, text.toLowerCase()));
   const shown = found.sort((a, b) => Number(b[order]) - Number(a[order])).slice(0, SHOWN);
   return (
@@ -76,7 +79,11 @@ export function ClientsView({ api }: { api: ServerApi }) {
             <Columns order={order} onOrder={setOrder} />
             <tbody>
               {shown.map((client) => (
-                <Row key={client['id']} client={client} onClose={() => setAction(disconnect(api, client, refresh))} />
+                <Row
+                  key={client['id']}
+                  client={client}
+                  onClose={mayKill ? () => setAction(disconnect(api, client, refresh)) : null}
+                />
               ))}
             </tbody>
           </table>
@@ -109,7 +116,8 @@ function Columns({ order, onOrder }: { order: string; onOrder: (field: string) =
   );
 }
 
-function Row({ client, onClose }: { client: Client; onClose: () => void }) {
+/** Shows a client, with a button that disconnects it unless `onClose` is null. */
+function Row({ client, onClose }: { client: Client; onClose: (() => void) | null }) {
   const library = `${client['lib-name']} ${client['lib-ver']}`.trim();
   return (
     <tr>
@@ -134,9 +142,11 @@ function Row({ client, onClose }: { client: Client; onClose: () => void }) {
         </td>
       ))}
       <td class="changes">
-        <button type="button" class="danger" onClick={onClose}>
-          Disconnect
-        </button>
+        {onClose === null ? null : (
+          <button type="button" class="danger" onClick={onClose}>
+            Disconnect
+          </button>
+        )}
       </td>
     </tr>
   );
@@ -148,6 +158,6 @@ function disconnect(api: ServerApi, client: Client, onDone: () => void): Action 
     text: shownBytes(`${client['name']} ${client['addr']}`.trim()),
     confirm: 'Disconnect',
     isDangerous: true,
-    run: () => api.run(['CLIENT', 'KILL', 'ID', client['id']]).then(onDone),
+    run: () => new PermittedApi(api).run(['CLIENT', 'KILL', 'ID', client['id']]).then(onDone),
   };
 }

@@ -4,12 +4,13 @@ import { useEffect, useState } from 'preact/hooks';
 import { AppFrame } from './app-frame.tsx';
 import { forgetLogin, keepLogin, keptLogin } from './kept-login.ts';
 import { Session } from './login-session.ts';
-import { ConnectionError, type Login, LoginError, ServerApi } from './server-api.ts';
+import { PermittedCommands } from './permitted-commands.ts';
+import { CommandError, ConnectionError, type Login, ServerApi } from './server-api.ts';
 import { SignIn } from './sign-in.tsx';
 import { applyTheme } from './theme-choice.tsx';
 
-/** The login that is tried when none is stored. It succeeds if the default user has no password. */
-const NO_PASSWORD: Login = { user: 'default', password: '' };
+/** The login that is tried when none is stored. Unlike an empty password, it adds nothing to ACL LOG if it fails. */
+const NO_CREDENTIALS: Login = { user: '', password: '' };
 
 function Dashboard() {
   const [session, setSession] = useState<Session | null>(null);
@@ -19,14 +20,16 @@ function Dashboard() {
   /** Returns the error, or null on success. */
   const signIn = async (login: Login): Promise<Error | null> => {
     const api = new ServerApi(login);
+    const permitted = new PermittedCommands(api);
     try {
-      await api.runAll([['PING']]);
+      await permitted.refresh();
     } catch (error) {
-      if (error instanceof LoginError || error instanceof ConnectionError) return error;
+      // A server that refuses the request may still report why it is not ready. The frame then shows both.
+      if (!(error instanceof CommandError)) return error as Error;
     }
     keepLogin(login);
     setFailure('');
-    setSession(new Session(api, (error) => leave(error.message)));
+    setSession(new Session(api, permitted, (error) => leave(error.message)));
     return null;
   };
   const leave = (reason: string) => {
@@ -40,7 +43,7 @@ function Dashboard() {
 
   // Try to sign in once, when the page loads.
   useEffect(() => {
-    void signIn(keptLogin() ?? NO_PASSWORD).then((error) => {
+    void signIn(keptLogin() ?? NO_CREDENTIALS).then((error) => {
       if (error instanceof ConnectionError) setFailure(error.message);
       setIsTrying(false);
     });

@@ -1,6 +1,6 @@
 /** A Preact hook that polls the server while a view is open. */
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
-import { CommandError } from './server-api.ts';
+import { CommandError, ConnectionError, LoginError } from './server-api.ts';
 
 export interface Polled<T> {
   /** The latest answer, or null before the first. */
@@ -24,6 +24,7 @@ export function usePolled<T>(everyMs: number, ask: () => Promise<T>): Polled<T> 
       setState({ value, error: null });
     } catch (error) {
       if (error instanceof CommandError) setState(({ value }) => ({ value, error }));
+      else if (!(error instanceof ConnectionError || error instanceof LoginError)) reportError(error);
     }
   }, []);
   useEffect(() => {

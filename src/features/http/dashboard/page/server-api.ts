@@ -1,24 +1,18 @@
 /** Sends commands to the server, over HTTP. */
 import type { CompressionAdvice } from '../../../../diagnosis/compression-advice.ts';
 import { type Bytes, bytesOfText, textOfBytes } from './byte-string.ts';
+import { type Answer, CommandError, parseReplies, type Reply } from './reply-parser.ts';
+
+export { type Answer, CommandError, type Reply };
 
 export interface Login {
+  /** The user name, or '' to send no credentials, which succeeds if the default user has no password. */
   readonly user: string;
   readonly password: string;
 }
 
-/** Maps are flat lists of names and values, as in RESP2. */
-export type Reply = Bytes | number | null | Reply[];
-export type Answer = Reply | CommandError;
 /** The name of a command, then its arguments. */
 export type Command = readonly (Bytes | number)[];
-
-/** The server replied with an error. */
-export class CommandError extends Error {
-  get isForbidden(): boolean {
-    return this.message.startsWith('NOPERM');
-  }
-}
 
 /** The user name or password is wrong, or is missing where one is needed. */
 export class LoginError extends Error {}
@@ -33,12 +27,16 @@ export interface NotReady {
 }
 
 const TIMEOUT_MS = 30_000;
+export const NOT_RESPONDING = 'The server is not responding.';
 
 /** Sends the login with each request. Its calls reject with LoginError, CommandError or ConnectionError. */
 export class ServerApi {
   readonly login: Login;
-  private readonly authorization: string;
+  /** The login in base64, as in Basic authentication. */
+  readonly credentials: string;
   private readonly isLoad: boolean;
+  /** True once the page's own commands are sent after READONLY, without which a cluster replica redirects reads. */
+  private sendsReadOnly = false;
 
   /**
    * With `isLoad`, the commands count as ordinary load in the charts. Use it for commands that the user has entered.
@@ -46,23 +44,33 @@ export class ServerApi {
   constructor(login: Login, isLoad = false) {
     this.isLoad = isLoad;
     this.login = login;
-    this.authorization = `Basic ${btoa(bytesOfText(`${login.user}:${login.password}`))}`;
+    this.credentials = btoa(bytesOfText(`${login.user}:${login.password}`));
   }
 
   /**
    * Returns the replies in order. The commands run one after another, but other clients' commands can run between them.
+   * With `signal`, the request has no timeout, and ends when the signal is aborted.
    */
-  async runAll(commands: readonly Command[], db = 0): Promise<Answer[]> {
+  async runAll(commands: readonly Command[], db = 0, signal?: AbortSignal): Promise<Answer[]> {
     if (commands.length === 0) return [];
-    const select: Command[] = db === 0 ? [] : [['SELECT', db]];
-    const body = [...select, ...commands].map((words) => words.map(encodeArgument));
-    const answers = (await this.request('/pipeline', JSON.stringify(body))) as { result?: unknown; error?: string }[];
-    const decoded = answers.map(({ result, error }) =>
-      error === undefined ? decodeReply(result) : new CommandError(error),
+    const answers = await this.runPipeline(commands, db, signal);
+    const isRedirected = answers.every(
+      (answer) => answer instanceof CommandError && answer.message.startsWith('MOVED'),
     );
-    if (select.length === 0) return decoded;
-    const selected = decoded.shift();
-    return selected instanceof CommandError ? commands.map(() => selected) : decoded;
+    if (this.isLoad || !isRedirected) return answers;
+    const [denial] = (await this.data('denials', { commands: [['READONLY']] })) as (string | null)[];
+    this.sendsReadOnly = denial === null;
+    // No command has run, so repeating them is safe.
+    return this.sendsReadOnly ? this.runPipeline(commands, db, signal) : answers;
+  }
+
+  private async runPipeline(commands: readonly Command[], db: number, signal?: AbortSignal): Promise<Answer[]> {
+    const first: Command[] = this.sendsReadOnly ? [['READONLY']] : [];
+    const pipeline = new Pipeline([...first, ...commands], db);
+    const response = await this.accepted('/pipeline', pipeline.body, signal);
+    const answers = pipeline.answersOf(await bodyOf(response.arrayBuffer().then(parseReplies)));
+    if (answers === null) throw new ConnectionError(NOT_RESPONDING);
+    return answers.slice(first.length);
   }
 
   /** Runs one command and returns its reply. Throws the CommandError if there is one. */
@@ -80,6 +88,11 @@ export class ServerApi {
     return this.request('/figures/history');
   }
 
+  /** Sends `question` to `/dashboard-data/<name>` (../data-routes.ts), and returns the result. */
+  async data(name: string, question: object = {}): Promise<unknown> {
+    return ((await this.request(`/dashboard-data/${name}`, JSON.stringify(question))) as { result: unknown }).result;
+  }
+
   /** Lets the server sample its keys with this user's permissions. Returns null if it has none. */
   async compressionEstimate(): Promise<CompressionAdvice | null> {
     return ((await this.request('/compression-estimate', '')) as { advice: CompressionAdvice | null }).advice;
@@ -95,36 +108,65 @@ export class ServerApi {
   }
 
   private async request(path: string, body?: string): Promise<unknown> {
-    const response = await this.fetch(path, body);
+    return bodyOf((await this.accepted(path, body)).json());
+  }
+
+  /** Returns the response if its status is 2xx. Otherwise throws the error that the response reports. */
+  private async accepted(path: string, body?: string, signal?: AbortSignal): Promise<Response> {
+    const response = await this.fetch(path, body, signal);
+    if (response.ok) return response;
     if (response.status === 401) throw new LoginError('Wrong user name or password.');
-    const answer: unknown = await response
-      .text()
-      .then((text) => JSON.parse(text, path === '/pipeline' ? withExactIntegers : undefined))
-      .catch(() => null);
-    if (response.ok && answer !== null) return answer;
-    const error = (answer as { error?: unknown } | null)?.error;
-    if (typeof error === 'string') throw new CommandError(error);
+    const answer = (await response.json().catch(() => null)) as { error?: unknown } | null;
+    if (typeof answer?.error === 'string') throw new CommandError(answer.error);
     throw new ConnectionError(`The server answered with HTTP status ${response.status}.`);
   }
 
-  private async fetch(path: string, body?: string): Promise<Response> {
+  private async fetch(path: string, body?: string, signal = AbortSignal.timeout(TIMEOUT_MS)): Promise<Response> {
     try {
       return await fetch(path, {
         method: body === undefined ? 'GET' : 'POST',
         headers: {
-          Authorization: this.authorization,
+          ...(this.login.user === '' ? {} : { Authorization: `Basic ${this.credentials}` }),
           'Content-Type': 'application/json',
-          'Upstash-Encoding': 'base64',
+          'Upstash-Response-Format': 'resp2',
           ...(this.isLoad ? {} : { 'Skein-Dashboard': '1' }),
         },
         body,
         cache: 'no-store',
         credentials: 'omit',
-        signal: AbortSignal.timeout(TIMEOUT_MS),
+        signal,
       });
-    } catch {
-      throw new ConnectionError('The server is not responding.');
+    } catch (cause) {
+      throw new ConnectionError(NOT_RESPONDING, { cause });
     }
+  }
+}
+
+/** Reports a body that is cut off or malformed as a ConnectionError. */
+function bodyOf<T>(reading: Promise<T>): Promise<T> {
+  return reading.catch((cause: unknown) => {
+    throw new ConnectionError('The response of the server is incomplete or malformed.', { cause });
+  });
+}
+
+/** The request for commands that run in database `db`. Every request starts in database 0, so it may need a SELECT. */
+export class Pipeline {
+  readonly body: string;
+  private readonly count: number;
+  private readonly selects: boolean;
+
+  constructor(commands: readonly Command[], db: number) {
+    const select: Command[] = db === 0 ? [] : [['SELECT', db]];
+    this.body = JSON.stringify([...select, ...commands].map((words) => words.map(encodeArgument)));
+    this.count = commands.length;
+    this.selects = db !== 0;
+  }
+
+  /** Returns an answer for each command, or null if replies are missing. An error of SELECT replaces every answer. */
+  answersOf(replies: readonly Answer[]): Answer[] | null {
+    const answers = replies.slice(this.selects ? 1 : 0);
+    if (answers.length < this.count) return null;
+    return this.selects && replies[0] instanceof CommandError ? answers.fill(replies[0]) : answers;
   }
 }
 
@@ -134,23 +176,8 @@ function encodeArgument(argument: Bytes | number): string | { base64: string } {
   return textOfBytes(argument) ?? { base64: btoa(argument) };
 }
 
-/**
- * Turns an integer that a number would round, such as a large index of an array, into a string reply. In a browser that
- * does not provide the source text it is marked with `~`, so that no command mistakes it for the exact value.
- */
-function withExactIntegers(_name: string, value: unknown, context?: { source?: string }): unknown {
-  return typeof value === 'number' && !Number.isSafeInteger(value) ? btoa(context?.source ?? `~${value}`) : value;
-}
-
-/** Decodes a reply. Strings come in base64, except OK. */
-function decodeReply(reply: unknown): Reply {
-  if (typeof reply === 'string') return reply === 'OK' ? reply : atob(reply);
-  if (Array.isArray(reply)) return reply.map(decodeReply);
-  return reply as number | null;
-}
-
 /** Returns the pairs of names and values of a flat list. */
-export function pairsOf(reply: Reply): [Bytes, Reply][] {
+export function pairsOf(reply: Answer): [Bytes, Reply][] {
   if (!Array.isArray(reply)) return [];
-  return Array.from({ length: reply.length / 2 }, (_, i) => [String(reply[i * 2]), reply[i * 2 + 1]]);
+  return Array.from({ length: reply.length / 2 }, (_, i) => [String(reply[i * 2]), reply[i * 2 + 1] as Reply]);
 }

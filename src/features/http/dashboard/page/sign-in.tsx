@@ -34,7 +34,14 @@ export function SignIn({ failure, signIn }: SignInProps) {
         <h1>Sign in to Skein</h1>
         <label>
           User name
-          <input name="user" autocomplete="username" autocapitalize="off" spellcheck={false} value="default" required />
+          <input
+            name="user"
+            autocomplete="username"
+            autocapitalize="off"
+            spellcheck={false}
+            defaultValue="default"
+            required
+          />
         </label>
         <label>
           Password

@@ -4,6 +4,8 @@
 import { pairsOf, type Reply, type ServerApi } from '../server-api.ts';
 
 export interface CommandHelp {
+  /** The name in ACL rules: `config|get`. */
+  readonly fullName: string;
   /** The name in capitals, with its subcommand: `CONFIG GET`. */
   readonly name: string;
   readonly syntax: string;
@@ -20,7 +22,9 @@ function helpOf(name: string, doc: ReadonlyMap<string, Reply>): CommandHelp[] {
   const subcommands = pairsOf(doc.get('subcommands') ?? null);
   if (subcommands.length > 0) return subcommands.flatMap(([sub, subDoc]) => helpOf(sub, new Map(pairsOf(subDoc))));
   const syntax = argumentsText(doc.get('arguments') ?? null, ' ');
-  return [{ name: name.replace('|', ' ').toUpperCase(), syntax, summary: String(doc.get('summary') ?? '') }];
+  return [
+    { fullName: name, name: name.replace('|', ' ').toUpperCase(), syntax, summary: String(doc.get('summary') ?? '') },
+  ];
 }
 
 function argumentsText(list: Reply, separator: string): string {

@@ -23,6 +23,11 @@ export function wordsOf(line: string): Bytes[] | null {
   return words;
 }
 
+/** Returns the line's arguments in capitals and without quotes, separated by one space, or '' if it is invalid. */
+export function commandText(line: string): string {
+  return wordsOf(line)?.join(' ').toUpperCase() ?? '';
+}
+
 /** Resolves the escapes and encodes the rest as UTF-8: `\x80` becomes one byte, and `ä` becomes two. */
 function unescaped(text: string): Bytes {
   const parts = text.matchAll(/\\x([0-9a-f]{2})|\\([\s\S])|[^\\]+/gi);

@@ -1,30 +1,29 @@
 /** A terminal-style console: Tab completes, and the arrow keys recall earlier lines. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Action, ActionDialog } from '../action-dialog.tsx';
+import { usePermittedCommands } from '../permitted-commands.ts';
 import { type CommandHelp, completionsOf, helpFor } from './command-help.ts';
 import type { ConsoleEntry, ConsoleLog } from './console-log.ts';
+import { isDestructive } from './destructive-commands.ts';
 
 const SHOWN_COMPLETIONS = 8;
-/** These commands cannot be undone, so they need a confirmation. */
-const ASKS_FIRST = /^\s*(FLUSHALL|FLUSHDB|SHUTDOWN)\b/i;
 
-/** Shows `log` and runs lines through it. FLUSHALL, FLUSHDB and SHUTDOWN need a confirmation. */
+/** Shows `log` and runs lines through it. A destructive command needs a confirmation. */
 export function ConsoleView({ log }: { log: ConsoleLog }) {
   const entries = log.entries.value;
   const [action, setAction] = useState<Action | null>(null);
   const end = useRef<HTMLDivElement>(null);
   // Keep the newest line in view.
   useEffect(() => end.current?.scrollIntoView({ block: 'nearest' }), [entries]);
-  useEffect(() => void log.loadHelp(), [log]);
 
   const run = (line: string) => {
-    if (!ASKS_FIRST.test(line)) return void log.run(line);
+    if (!isDestructive(line)) return log.run(line);
     setAction({
       title: 'Run this command?',
       text: line,
       confirm: 'Run',
       isDangerous: true,
-      run: async () => void log.run(line),
+      run: async () => log.run(line),
     });
   };
   return (
@@ -32,7 +31,7 @@ export function ConsoleView({ log }: { log: ConsoleLog }) {
       <div class="log" role="log">
         {entries.length === 0 ? <p class="empty">Enter commands as in redis-cli, such as SCAN 0 MATCH user:*</p> : null}
         {entries.map((entry) => (
-          <Entry key={entry.id} entry={entry} />
+          <Entry key={entry.id} entry={entry} onCancel={() => log.cancel(entry.id)} />
         ))}
         <div ref={end} />
       </div>
@@ -42,13 +41,22 @@ export function ConsoleView({ log }: { log: ConsoleLog }) {
   );
 }
 
-function Entry({ entry: { db, line, answer, isError } }: { entry: ConsoleEntry }) {
+function Entry({ entry: { db, line, answer, isError }, onCancel }: { entry: ConsoleEntry; onCancel: () => void }) {
   return (
     <div class="entry">
       <div class="line">
         <span class="quiet">{promptOf(db)}</span> <bdi>{line}</bdi>
       </div>
-      <pre class={isError ? 'problem' : ''}>{answer ?? '…'}</pre>
+      {answer === null ? (
+        <p class="running">
+          <span class="quiet">Waiting for the reply …</span>
+          <button type="button" onClick={onCancel}>
+            Cancel
+          </button>
+        </p>
+      ) : (
+        <pre class={isError ? 'problem' : ''}>{answer}</pre>
+      )}
     </div>
   );
 }
@@ -64,7 +72,12 @@ interface CommandInputProps {
 }
 
 function CommandInput({ log, entries, onRun }: CommandInputProps) {
-  const help = log.help.value;
+  const permitted = usePermittedCommands();
+  const mayReadHelp = permitted.has('command|docs');
+  useEffect(() => {
+    if (mayReadHelp) void log.loadHelp();
+  }, [log, mayReadHelp]);
+  const help = log.help.value.filter(({ fullName }) => permitted.has(fullName));
   const db = log.db.value;
   const [line, setLine] = useState('');
   /** The position in the history, counted backwards. 0 is the new line. */

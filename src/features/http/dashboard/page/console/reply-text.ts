@@ -1,6 +1,6 @@
 /** Formats replies as redis-cli writes them: numbered lines, and quotes around strings. */
 import { beginningOf, quotedBytes, shownBytes } from '../byte-string.ts';
-import type { Reply } from '../server-api.ts';
+import type { Answer, Reply } from '../server-api.ts';
 import { wholeNumber } from '../units.ts';
 
 /** Longer replies are truncated, because rendering them would block the browser. */
@@ -19,7 +19,7 @@ export function replyText(reply: Reply, isText: boolean): string {
   return lines.slice(0, MAX_LINES + 1).join('\n');
 }
 
-function addLines(lines: string[], reply: Reply, first: string, indent: string): void {
+function addLines(lines: string[], reply: Answer, first: string, indent: string): void {
   if (lines.length > MAX_LINES) return;
   if (!Array.isArray(reply)) {
     lines.push(`${first}${scalarText(reply)}`);
@@ -34,7 +34,8 @@ function addLines(lines: string[], reply: Reply, first: string, indent: string):
   }
 }
 
-function scalarText(reply: string | number | null): string {
+function scalarText(reply: Exclude<Answer, Answer[]>): string {
+  if (reply instanceof Error) return `(error) ${reply.message}`;
   if (reply === null) return '(nil)';
   if (typeof reply === 'number') return `(integer) ${reply}`;
   if (reply === 'OK') return reply;

@@ -1,6 +1,7 @@
 /** Shows the result of src/diagnosis, which `skein tune --live` also prints. */
 import { type Diagnosis, statusHeadline } from '../../../../../diagnosis/diagnose.ts';
 import { SCOPE } from '../../../../../diagnosis/problems/problems.ts';
+import { usePermittedCommands } from '../permitted-commands.ts';
 
 /** Shows the problems and the bottleneck side by side. `diagnosis` is null while there are too few snapshots. */
 export function DiagnosisCards({ diagnosis }: { diagnosis: Diagnosis | null }) {
@@ -35,6 +36,7 @@ function ProblemsCard({ diagnosis }: { diagnosis: Diagnosis | null }) {
 }
 
 function LimitCard({ limit, evidence }: Pick<Diagnosis, 'limit' | 'evidence'>) {
+  const permitted = usePermittedCommands();
   return (
     <section class="card limit" aria-label="Diagnosis">
       <header>
@@ -46,8 +48,12 @@ function LimitCard({ limit, evidence }: Pick<Diagnosis, 'limit' | 'evidence'>) {
             <p>{limit.reason}</p>
             <p>
               <strong>Next step:</strong> {limit.nextStep}{' '}
-              {limit.kind === 'hot-shard' ? <a href="#/hot-spots">Track keys</a> : null}
-              {limit.kind === 'slow-command' ? <a href="#/hot-spots">Open the slow log</a> : null}
+              {limit.kind === 'hot-shard' && permitted.has('hotkeys|start') ? (
+                <a href="#/hot-spots">Track keys</a>
+              ) : null}
+              {limit.kind === 'slow-command' && permitted.has('slowlog|get') ? (
+                <a href="#/hot-spots">Open the slow log</a>
+              ) : null}
             </p>
             <details>
               <summary>Evidence</summary>

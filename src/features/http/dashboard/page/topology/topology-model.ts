@@ -2,7 +2,7 @@
  * Models this server and its peers as replication trees. The data comes from INFO and, in cluster mode, from CLUSTER
  * NODES and CLUSTER SHARDS.
  */
-import { pairsOf, type Reply } from '../server-api.ts';
+import { type Answer, pairsOf, type Reply } from '../server-api.ts';
 import { type InfoFields, textsOf } from '../server-snapshot.ts';
 import { shortBytes, shortDuration, wholeNumber } from '../units.ts';
 
@@ -169,7 +169,7 @@ export function clusterTopology(nodesText: string, shards: Reply): Topology {
 }
 
 function offsetsOf(shards: Reply): Map<string, number> {
-  const fieldsOf = (reply: Reply) => new Map(pairsOf(reply));
+  const fieldsOf = (reply: Answer) => new Map(pairsOf(reply));
   const nodes = (Array.isArray(shards) ? shards : []).flatMap((shard) => fieldsOf(shard).get('nodes') as Reply[]);
   return new Map(nodes.map(fieldsOf).map((node) => [String(node.get('id')), Number(node.get('replication-offset'))]));
 }

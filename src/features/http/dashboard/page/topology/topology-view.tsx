@@ -1,5 +1,6 @@
 /** Draws the topology: masters or leaders, their replicas or followers with their lag, and the slot assignment. */
 import type { Session } from '../login-session.ts';
+import { PermittedApi } from '../permitted-api.ts';
 import { usePolled } from '../polled-answer.ts';
 import { Refusal } from '../refusal.tsx';
 import type { ServerApi } from '../server-api.ts';
@@ -21,19 +22,20 @@ const CLUSTER_MS = 2000;
 
 /**
  * Renders the session's latest INFO, or nothing before the first snapshot. In cluster mode it also polls CLUSTER NODES
- * and CLUSTER SHARDS.
+ * and CLUSTER SHARDS. A user who may not run CLUSTER NODES sees only this node's replication.
  */
 export function TopologyView({ session }: { session: Session }) {
   const { now } = session.live.state.value;
   if (now === null) return null;
   const { info } = now;
   if (info.number('raft_enabled') === 1) return <Picture topology={raftTopology(info)} />;
-  if (info.text('redis_mode') === 'cluster') return <ClusterPicture api={session.api} />;
+  if (info.text('redis_mode') === 'cluster' && session.permitted.has('cluster|nodes'))
+    return <ClusterPicture api={session.api} />;
   return <Picture topology={replicationTopology(info, location.hostname)} />;
 }
 
 async function readCluster(api: ServerApi): Promise<Topology> {
-  const [nodes, shards] = await api.runAll([
+  const [nodes, shards] = await new PermittedApi(api).runAll([
     ['CLUSTER', 'NODES'],
     ['CLUSTER', 'SHARDS'],
   ]);
