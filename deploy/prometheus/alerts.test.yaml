@@ -252,6 +252,17 @@ tests:
       - {alertname: SkeinReplicaLag, eval_time: 59m}
   - interval: 1m
     input_series:
+      - {series: 'skein_min_replicas_missing{instance="a"}', values: 0x19 1x19 0x19}
+    alert_rule_test:
+      - {alertname: SkeinReplicasMissing, eval_time: 19m}
+      - alertname: SkeinReplicasMissing
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: critical}
+            exp_annotations: {summary: a refuses writes because it has too few replicas, runbook: 'docs/guide/runbooks.md#skeinreplicasmissing'}
+      - {alertname: SkeinReplicasMissing, eval_time: 59m}
+  - interval: 1m
+    input_series:
       - {series: 'redis_master_link_up{instance="a"}', values: 1x19 0x19 1x19}
       - {series: 'skein_ready{instance="a"}', values: 1x59}
     alert_rule_test:

@@ -157,6 +157,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has a replica that is more than a minute behind'
           runbook: docs/guide/runbooks.md#skeinreplicalag
+      - alert: SkeinReplicasMissing
+        expr: skein_min_replicas_missing > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} refuses writes because it has too few replicas'
+          runbook: docs/guide/runbooks.md#skeinreplicasmissing
       - alert: SkeinReplicaDisconnected
         expr: redis_master_link_up == 0 and on (job, instance) skein_ready == 1
         for: 5m

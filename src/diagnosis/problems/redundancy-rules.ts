@@ -46,6 +46,17 @@ export const REDUNDANCY_RULES: readonly Rule[] = [
           ),
       ),
   },
+  {
+    kind: 'replicas-missing',
+    severity: 'critical',
+    find: (interval) =>
+      findingIf(
+        interval.value('min_replicas_missing') > 0,
+        `Writes are refused, because min-replicas-to-write requires ${integer(interval.value('min_replicas_missing'))} ` +
+          `more than the ${integer(interval.value('min_slaves_good_slaves'))} replicas that are connected and current.`,
+        'Bring the replicas back. Lower min-replicas-to-write only if writes may have fewer copies.',
+      ),
+  },
   { kind: 'replica-lag', severity: 'warning', find: (interval, { seconds }) => laggingReplicas(interval, seconds) },
   {
     kind: 'replica-disconnected',

@@ -15,7 +15,7 @@ import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 import { FeedReaders } from './feed/feed-readers.ts';
 import { switchFeed } from './feed/feed-switch.ts';
-import { hasFewReplicas } from './master/good-replicas.ts';
+import { missingReplicas } from './master/good-replicas.ts';
 import { ReplicaFeeds } from './master/replica-feeds.ts';
 import { applyDialectSetting } from './master/stream-dialect.ts';
 import { ChunkQueue } from './replica/chunk-queue.ts';
@@ -116,7 +116,7 @@ function settingEffects({
   replication: stream,
 }: WorkerThread): WorkerPart['onSetting'] {
   const checkReplicas = (): null => {
-    const areFew = hasFewReplicas(settings, stream.replicas, host.clock.monotonicMs());
+    const areFew = missingReplicas(settings, stream.replicas, host.clock.monotonicMs()) > 0;
     underAllLatches(access, () => access.setState(STATE.fewReplicas, areFew));
     return null;
   };

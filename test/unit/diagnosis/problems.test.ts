@@ -63,6 +63,7 @@ const CASES = [
   ['writes-throttled', 'snapshot_throttled_writes:<0|1>'],
   ['writes-throttled', 'repl_lag_holds_writes:<0|1>'],
   ['persistence-failed', 'aof_last_bgrewrite_status:<ok|err>'],
+  ['replicas-missing', 'min_slaves_good_slaves:0 <|min_replicas_missing:1>'],
   ['replica-lag', 'master_repl_offset:900 slave0:ip=a,port=1,state=online,offset=<500|499>,lag=0'],
   ['replica-disconnected', 'master_link_status:<up|down>'],
   ['full-syncs-repeated', 'sync_full:2 connected_slaves:<2|1>'],

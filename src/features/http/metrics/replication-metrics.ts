@@ -11,6 +11,8 @@ export function addReplicationMetrics(metrics: MetricText, fields: ReadonlyMap<s
   }
   const holdsWrites = +(fields.get('repl_lag_holds_writes') === '1');
   metrics.single('skein_repl_lag_holds_writes', 'gauge', 'Whether writes wait because of repl-lag-limit.', holdsWrites);
+  const missing = Number(fields.get('min_replicas_missing') ?? 0);
+  metrics.single('skein_min_replicas_missing', 'gauge', 'Good replicas that min-replicas-to-write lacks.', missing);
   const replicas = new Map<string, Record<string, string>>();
   for (const [name, line] of fields) {
     if (!/^slave\d+$/.test(name)) continue;

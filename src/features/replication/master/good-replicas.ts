@@ -3,13 +3,17 @@ import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { ReplicaTable } from '../../../storage/backlog/replica-table.ts';
 
 /**
- * Returns true if fewer than min-replicas-to-write replicas have answered within min-replicas-max-lag. `nowMs` is in
- * monotonic ms.
+ * Returns by how many the replicas that have answered within min-replicas-max-lag fall short of min-replicas-to-write,
+ * or 0 if there are enough. `nowMs` is in monotonic ms.
  */
-export function hasFewReplicas(settings: SettingsStore, replicas: ReplicaTable, nowMs: number): boolean {
+export function missingReplicas(
+  settings: SettingsStore,
+  replicas: Pick<ReplicaTable, 'countGood'>,
+  nowMs: number,
+): number {
   const wanted = settings.number('min-replicas-to-write');
   const maxLagSeconds = settings.number('min-replicas-max-lag');
   // The limit does not apply on a replica, whose writes come from its master.
-  if (wanted === 0 || maxLagSeconds === 0 || settings.text('replicaof') !== '') return false;
-  return replicas.countGood(maxLagSeconds, nowMs) < wanted;
+  if (wanted === 0 || maxLagSeconds === 0 || settings.text('replicaof') !== '') return 0;
+  return Math.max(0, wanted - replicas.countGood(maxLagSeconds, nowMs));
 }

@@ -7,7 +7,7 @@ import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { NOTIFY, PROCESS, STATE } from '../../../storage/shard/shared-memory.ts';
-import { hasFewReplicas } from './good-replicas.ts';
+import { missingReplicas } from './good-replicas.ts';
 
 /** Enforces min-replicas-to-write and repl-backlog-ttl. */
 export class ReplicaWatch {
@@ -41,7 +41,7 @@ export class ReplicaWatch {
   /** Sets or clears STATE.fewReplicas, as min-replicas-to-write demands. */
   async countGoodReplicas(nowMs: number): Promise<void> {
     const { settings, access, stream } = this;
-    const areFew = (): boolean => hasFewReplicas(settings, stream.replicas, nowMs);
+    const areFew = (): boolean => missingReplicas(settings, stream.replicas, nowMs) > 0;
     if (areFew() === ((access.stateBits() & STATE.fewReplicas) !== 0)) return;
     await underAllLatchesSoon(access, () => access.setState(STATE.fewReplicas, areFew()));
   }
