@@ -1,4 +1,4 @@
-/** Shows the state of the AOF and of RDB snapshots, so that the user can see whether the data would survive a crash. */
+/** Shows the state of the AOF or the Raft log, and of RDB snapshots: whether the data would survive a crash. */
 import { Fact, Part } from '../card-parts.tsx';
 import type { InfoFields, ServerSnapshot } from '../server-snapshot.ts';
 import { shortBytes, shortDuration, shortNumber } from '../units.ts';
@@ -10,9 +10,21 @@ export function PersistenceCard({ now }: { now: ServerSnapshot }) {
       <header>
         <h2 id="persistence">Persistence</h2>
       </header>
-      <Journal info={now.info} />
+      {now.info.number('raft_enabled') === 1 ? <RaftLog info={now.info} /> : <Journal info={now.info} />}
       <Snapshot info={now.info} nowMs={now.timeMs} />
     </section>
+  );
+}
+
+/** The Raft log replaces the AOF, although INFO reports the AOF as enabled. */
+function RaftLog({ info }: { info: InfoFields }) {
+  const disk = info.text('raft_disk');
+  const problem = disk !== 'ok' ? `disk ${disk}` : info.number('disk_slow') === 1 ? 'slow disk' : null;
+  return (
+    <Part title="Raft log" state={problem ?? 'on'} isBad={problem !== null}>
+      <Fact name="Voters">{info.number('raft_voters')}</Fact>
+      <Fact name="Regions">{info.number('raft_regions')}</Fact>
+    </Part>
   );
 }
 
@@ -50,9 +62,13 @@ function Snapshot({ info, nowMs }: { info: InfoFields; nowMs: number }) {
   const hasFailed = info.text('rdb_last_bgsave_status') !== 'ok';
   const savedSeconds = info.number('rdb_last_save_time');
   const isFirst = info.number('rdb_saves') === 0;
-  const state = isSaving ? 'being written' : hasFailed ? 'last one failed' : isFirst ? 'none yet' : 'saved';
+  // A replica also counts the keys of its master's snapshot, which need not be on its disk.
+  const loadedKeys = isFirst && info.text('role') === 'master' ? info.number('rdb_last_load_keys_loaded') : 0;
+  const unsaved = loadedKeys > 0 ? 'loaded' : 'not saved since startup';
+  const state = isSaving ? 'being written' : hasFailed ? 'last one failed' : isFirst ? unsaved : 'saved';
   return (
     <Part title="Snapshot" state={state} isBad={hasFailed} progress={isSaving ? progressOf(info) : undefined}>
+      {loadedKeys > 0 ? <Fact name="Keys loaded">{shortNumber(loadedKeys)}</Fact> : null}
       <Fact name={isFirst ? 'Server started' : 'Last saved'}>{shortDuration(nowMs / 1000 - savedSeconds)} ago</Fact>
       <Fact name="Changes since then">{shortNumber(info.number('rdb_changes_since_last_save'))}</Fact>
     </Part>

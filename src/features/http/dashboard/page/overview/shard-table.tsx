@@ -72,9 +72,9 @@ export function ShardTable({ before, now }: Snapshots) {
   );
 }
 
-/** Shows each shard's fsync policy and its mean sync time since `before`. Renders nothing while AOF is off. */
+/** Shows each shard's fsync policy and its mean sync time since `before`. Renders nothing without an AOF. */
 export function FsyncTable({ before, now }: Snapshots) {
-  if (now.info.number('aof_enabled') !== 1) return null;
+  if (now.info.number('aof_enabled') !== 1 || now.info.number('raft_enabled') === 1) return null;
   return (
     <section class="card" aria-labelledby="fsync">
       <header>
