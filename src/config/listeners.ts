@@ -27,7 +27,7 @@ export interface FeaturePort extends Port {
    */
   refuse(socket: Socket, reply: string): void;
   /** Returns the startup log line for this port. `addresses` is empty if the port is not open. */
-  startLine(addresses: readonly AddressInfo[]): string;
+  startLine(addresses: readonly AddressInfo[], isEncrypted: boolean): string;
 }
 
 const REDIS_PORTS: readonly Port[] = [

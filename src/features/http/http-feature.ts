@@ -17,9 +17,10 @@ declare module '../../server/threads/thread-messages.ts' {
   }
 }
 
-function dashboardLine([first]: readonly AddressInfo[]): string {
+function dashboardLine([first]: readonly AddressInfo[], isEncrypted: boolean): string {
   if (first === undefined) return 'Dashboard: off (the setting http-port turns it on)';
-  return `Dashboard: http://${addressText(reachableHost(first.address), first.port)}/dashboard/`;
+  const scheme = isEncrypted ? 'https' : 'http';
+  return `Dashboard: ${scheme}://${addressText(reachableHost(first.address), first.port)}/dashboard/`;
 }
 
 export const HTTP: Feature = {

@@ -31,7 +31,7 @@ export function startSummary(
     `Listening on ${sockets.join(', ') || 'no port for Redis clients'}`,
     `Data directory: ${hasNoDirectory(settings) ? 'none (in memory)' : settings.path('dir')}`,
     `Durability: ${providerDurability ?? durability(settings)}`,
-    ...FEATURE_PORTS.map((port) => port.startLine(addressesOf(port.name))),
+    ...FEATURE_PORTS.map((port) => port.startLine(addressesOf(port.name), port.authSetting(settings) !== null)),
   ];
 }
 

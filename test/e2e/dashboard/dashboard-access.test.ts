@@ -1,11 +1,14 @@
 /** Tests who may use the dashboard, how it behaves while the server is down, and how its files are served. */
 import { gzipSync } from 'node:zlib';
+import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
+import type { RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { FILES } from '../../support/tls-server.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { CHROMIUM } from './chromium.ts';
-import { DashboardTests } from './dashboard-browser.ts';
+import { DashboardTests, enterLine, signIn, untilBlocked } from './dashboard-browser.ts';
 
 const MAX_BYTES = 150 * 1024;
 
@@ -13,24 +16,39 @@ describeWith([CHROMIUM], 'access to the dashboard', () => {
   const tests = new DashboardTests();
   let server: ServerProcess;
   let address: string;
+  let client: RespClient;
 
   beforeAll(async () => {
     const config = [
       'user default on >secret ~* &* +@all',
-      'user reader on >readonly ~public:* -@all +get +scan +type +pttl +strlen +getrange',
+      'user ro on >readonly ~app:* +@read',
+      'user watcher on >watching +info +client|list +command|docs',
+      'user nobody on >nothing',
     ];
     ({ server, address } = await tests.startServer({ config: config.join('\n') }));
-    const client = await server.connect();
+    client = await server.connect();
     await client.must('AUTH', 'secret');
-    await client.must('MSET', 'public:a', 'shown', 'private:a', 'hidden');
+    await client.must('MSET', 'app:a', 'shown', 'private:a', 'hidden');
   });
   afterEach(() => tests.closePages());
   afterAll(() => tests.end());
 
-  const signIn = async (page: Awaited<ReturnType<typeof tests.open>>, user: string, password: string) => {
-    await page.getByRole('textbox', { name: 'User name' }).fill(user);
-    await page.getByRole('textbox', { name: 'Password' }).fill(password);
-    await page.getByRole('button', { name: 'Sign in' }).click();
+  const tabsOf = (page: Page) => page.getByRole('navigation').getByRole('link').allTextContents();
+
+  /** Signs in, runs `use`, and checks that the server has refused no request and logged no denial meanwhile. */
+  const withoutDenials = async (user: string, password: string, use: (page: Page) => Promise<void>) => {
+    await client.must('ACL', 'LOG', 'RESET');
+    const page = await tests.open(address);
+    await page.getByRole('button', { name: 'Sign in' }).waitFor();
+    const refused: string[] = [];
+    page.on('response', (response) => response.ok() || refused.push(response.url()));
+    await signIn(page, user, password);
+    await page.getByRole('navigation').waitFor();
+    await use(page);
+    // The second poll begins after the first has sent all its requests.
+    for (let i = 0; i < 2; i++) await page.waitForResponse('**/readyz');
+    expect(refused).toEqual([]);
+    expect(await client.must('ACL', 'LOG')).toEqual([]);
   };
 
   test('rejects a wrong password, accepts the right one, and keeps the login across reloads', async () => {
@@ -46,23 +64,72 @@ describeWith([CHROMIUM], 'access to the dashboard', () => {
     await page.getByRole('button', { name: 'Sign in' }).waitFor();
   });
 
-  test('shows a restricted user the permitted data and explains missing permissions', async () => {
+  test('keeps the user name after a mistyped password', async () => {
     const page = await tests.open(address);
-    await signIn(page, 'reader', 'readonly');
-    await page.getByText('This user is not allowed to view server statistics.').waitFor();
-    await page.getByRole('link', { name: 'Clients' }).click();
-    await page.getByText("User reader has no permissions to run the 'client|list' command").waitFor();
-    await page.getByRole('link', { name: 'Hot spots' }).click();
-    await page.getByText("User reader has no permissions to run the 'slowlog|get' command").waitFor();
+    await signIn(page, 'ro', 'readonyl');
+    await page.getByText('Wrong user name or password.').waitFor();
+    await page.getByRole('textbox', { name: 'Password' }).fill('readonly');
+    await page.getByRole('button', { name: 'Sign in' }).click();
+    await page.getByRole('banner').getByText('ro', { exact: true }).waitFor();
+  });
+
+  test('offers a reader only the views that need no statistics, and begins with the keys', () =>
+    withoutDenials('ro', 'readonly', async (page) => {
+      await page.getByRole('link', { name: 'app:a' }).waitFor();
+      expect(await tabsOf(page)).toEqual(['Hot spots', 'Keys', 'Search', 'Console']);
+      await page.getByRole('link', { name: 'Console' }).click();
+      await (await enterLine(page, 'GET app:a')).getByText('"shown"').waitFor();
+      await page.goto(`${address}#/clients`);
+      await page.getByRole('link', { name: 'app:a' }).waitFor();
+    }));
+
+  test('offers a monitoring user no button and no completion that would be refused', () =>
+    withoutDenials('watcher', 'watching', async (page) => {
+      await page.getByRole('region', { name: 'Shards' }).waitFor();
+      expect(await tabsOf(page)).toEqual(['Overview', 'Topology', 'Clients', 'Console']);
+      await page.getByRole('link', { name: 'Topology' }).click();
+      await page.getByText('this server').waitFor();
+      await page.getByRole('link', { name: 'Clients' }).click();
+      await page.getByRole('row', { name: 'watcher' }).first().waitFor();
+      expect(await page.getByRole('button', { name: 'Disconnect' }).count()).toBe(0);
+      await page.getByRole('link', { name: 'Console' }).click();
+      await page.getByRole('textbox', { name: 'Command' }).fill('cli');
+      const completions = page.getByRole('list', { name: 'Completions' });
+      await completions.waitFor();
+      expect(await completions.getByRole('button').allTextContents()).toEqual(['CLIENT LIST']);
+    }));
+
+  test('follows changes of the permissions, and signs out a user who is deleted', async () => {
+    const page = await tests.open(address);
+    await signIn(page, 'nobody', 'nothing');
+    await page.getByRole('textbox', { name: 'Command' }).waitFor();
+    expect(await tabsOf(page)).toEqual(['Console']);
+    await client.must('ACL', 'SETUSER', 'nobody', '+info');
+    await page.getByRole('region', { name: 'Shards' }).waitFor();
+    await client.must('ACL', 'DELUSER', 'nobody');
+    await page.getByRole('button', { name: 'Sign in' }).waitFor();
+  });
+
+  test('works over HTTPS, also beside blocked commands', async () => {
+    // Chromium cannot decode the tests' EC certificate, whichever server presents it.
+    const skeinOptions = { 'http-tls': 'yes', 'tls-cert-file': FILES.rsa.cert, 'tls-key-file': FILES.rsa.key };
+    const secure = await tests.startServer({ options: { requirepass: 'ä?>~' }, skeinOptions });
+    const admin = await secure.server.connect();
+    await admin.must('AUTH', Buffer.from('ä?>~'));
+    await admin.must('SET', 'greeting', 'hello');
+    const url = secure.address.replace('http:', 'https:');
+    expect(secure.server.log()).toContain(`Dashboard: ${url}`);
+    const page = await tests.open(url, { ignoreHTTPSErrors: true });
+    await signIn(page, 'default', 'ä?>~');
+    await page.getByRole('region', { name: 'Shards' }).waitFor();
+    await page.getByRole('link', { name: 'Console' }).click();
+    for (let i = 0; i < 7; i++) await enterLine(page, 'BLPOP jobs 0');
+    await untilBlocked(admin, 7);
     await page.getByRole('link', { name: 'Keys' }).click();
-    await page.getByRole('link', { name: 'public:a' }).click();
-    await page.getByText('shown').waitFor();
-    await page.getByRole('link', { name: 'private:a' }).click();
-    await page.getByText('This user does not have permission to do this.').waitFor();
-    await page.getByRole('link', { name: 'public:a' }).click();
-    await page.getByRole('button', { name: 'Delete' }).click();
-    await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
-    await page.getByRole('dialog').getByText('NOPERM').waitFor();
+    await page.getByRole('link', { name: 'greeting' }).click();
+    await page.getByText('hello').waitFor();
+    await page.close();
+    await untilBlocked(admin, 0);
   });
 
   test('recovers after a server restart', async () => {
@@ -73,7 +140,7 @@ describeWith([CHROMIUM], 'access to the dashboard', () => {
     await page.getByText('The server is not responding. Trying again').waitFor();
     server = await server.restart();
     await page.getByText('The server is not responding. Trying again').waitFor({ state: 'detached' });
-    const client = await server.connect();
+    client = await server.connect();
     await client.must('AUTH', 'secret');
     await waitUntil('a command of the new process', async () => {
       await client.must('ECHO', 'x');
