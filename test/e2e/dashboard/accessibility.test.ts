@@ -14,6 +14,8 @@ const VIEWS: readonly [address: string, sign: string][] = [
   ['keys', 'Choose a key to see its value.'],
   ['keys?key=text', 'Format JSON'],
   ['keys?key=hash', '1 field'],
+  ['keys?key=series', 'Retention'],
+  ['keys?key=stream', 'Show all'],
   ['search?key=index', 'Try a query'],
   ['console', 'Run'],
 ];
@@ -37,7 +39,8 @@ describeWith([CHROMIUM], 'the dashboard is accessible', () => {
     await client.must('RPUSH', 'list', 'a');
     await client.must('SADD', 'set', 'a');
     await client.must('ZADD', 'zset', 1, 'a');
-    await client.must('XADD', 'stream', '*', 'a', 'b');
+    await client.must('XADD', 'stream', '*', 'a', 'b'.repeat(2000));
+    await client.must('TS.ADD', 'series', '*', 1);
   });
   afterEach(() => tests.closePages());
   afterAll(() => tests.end());

@@ -61,7 +61,7 @@ describeWith([CHROMIUM], 'the chart of a time series', () => {
     await legend.getByText('3', { exact: true }).waitFor();
     await details(page).locator('.u-over').hover();
     await legend.getByText('1\u202f234\u202f567.5').waitFor();
-    expect(await legend.locator('time').textContent()).toBe('15/01/2027, 08:01:00.000');
+    expect(await legend.locator('time').textContent()).toBe('2027-01-15 08:01:00.000');
   });
 
   test('names the two lines of a long series', async () => {

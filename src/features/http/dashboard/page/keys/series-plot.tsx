@@ -11,6 +11,18 @@ const BUCKETS = [
   { label: 'minimum', color: 'blue' },
   { label: 'maximum', color: 'orange' },
 ];
+const DATE = '\n{YYYY}-{MM}-{DD}';
+/**
+ * uPlot's table of time labels: the smallest tick interval in ms, the label, and what is added to it when the year, the
+ * month or the day changes.
+ */
+const TIME_LABELS: uPlot.Axis.TimeValuesConfig = [
+  [86_400_000, '{YYYY}-{MM}-{DD}'],
+  [60_000, '{HH}:{mm}', DATE, null, DATE, null, null, null, 1],
+  [1000, '{HH}:{mm}:{ss}', DATE, null, DATE, null, null, null, 1],
+  [0, '{HH}:{mm}:{ss}.{fff}', DATE, null, DATE, null, null, null, 1],
+];
+const fullTime = uPlot.fmtDate('{YYYY}-{MM}-{DD} {HH}:{mm}:{ss}.{fff}');
 /** The width of a digit in the font of the axes, rounded up, and the space beside the labels, in pixels. */
 const DIGIT_WIDTH = 7;
 const LABEL_MARGIN = 16;
@@ -29,9 +41,10 @@ function optionsOf(
   return {
     ...sizeOf(element),
     ms: 1,
+    padding: [8, 40, 0, 0],
     legend: { show: false },
     cursor: { y: false },
-    axes: [{ ...axisStyle(colour), space: 80 }, values],
+    axes: [{ ...axisStyle(colour), space: 90, values: TIME_LABELS }, values],
     series: [{}, ...lines.map(({ color }) => ({ stroke: () => colour(color), width: 1.5 }))],
     hooks: { setCursor: [(self) => onPoint(self.cursor.idx ?? null)] },
   };
@@ -40,8 +53,7 @@ function optionsOf(
 /** Formats a timestamp in the browser's time zone. A timestamp beyond the range of Date is shown as a number. */
 function timeText(unixMs: number): string {
   const date = new Date(unixMs);
-  if (Number.isNaN(date.getTime())) return String(unixMs);
-  return `${date.toLocaleString('en-GB')}.${String(date.getMilliseconds()).padStart(3, '0')}`;
+  return Number.isNaN(date.getTime()) ? String(unixMs) : fullTime(date);
 }
 
 /**
