@@ -121,6 +121,16 @@ describeWith([CHROMIUM], 'the dashboard of a restricted user', () => {
     expect(await page.getByRole('heading', { level: 2 }).allTextContents()).toEqual(['Biggest keys']);
   });
 
+  test('skips the keys that a selector lets the user read, but not measure', async () => {
+    const page = await openAs('~app:set +@all (~app:* +get)', 'hot-spots');
+    await page.getByRole('button', { name: 'Search' }).click();
+    await page.getByRole('button', { name: 'Search again' }).waitFor();
+    const links = page.getByRole('region', { name: 'Biggest keys' }).getByRole('link');
+    expect(await links.allTextContents()).toEqual(['app:set']);
+    await page.getByRole('button', { name: 'Sample' }).click();
+    await page.getByText(/Estimated from 1 random|found no keys/).waitFor();
+  });
+
   test('omits unreadable names from hot keys, the slow log and the prefixes', async () => {
     await client.must('CONFIG', 'SET', 'slowlog-log-slower-than', 0);
     await client.must('HOTKEYS', 'START', 'METRICS', 2, 'CPU', 'NET');
@@ -132,12 +142,13 @@ describeWith([CHROMIUM], 'the dashboard of a restricted user', () => {
     ])
       await client.must(...line.split(' '));
     await client.must('EVAL', "return 'classified'", 1, 'app:string');
+    await client.must('SORT', 'app:list', 'BY', 'classified:*');
     await client.must('HOTKEYS', 'STOP');
     await client.must('CONFIG', 'SET', 'slowlog-log-slower-than', -1);
     const page = await openAs('~app:* +@all', 'hot-spots');
     const hotKeys = page.getByRole('region', { name: 'Hot keys' }).getByRole('link');
     await hotKeys.first().waitFor();
-    expect(new Set(await hotKeys.allTextContents())).toEqual(new Set(['app:string']));
+    expect(new Set(await hotKeys.allTextContents())).toEqual(new Set(['app:string', 'app:list']));
     const slow = page.getByRole('region', { name: 'Slow commands' });
     for (const text of ['GET app:string', 'GET (redacted)', 'MGET (redacted)', 'KEYS (redacted)', 'EVAL (redacted)'])
       await slow.getByText(text, { exact: true }).waitFor();

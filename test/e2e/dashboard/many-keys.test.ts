@@ -1,10 +1,12 @@
 /** Checks that with a million keys the dashboard stays usable and the server keeps serving other clients. */
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { SAMPLE_LIMITS } from '../../../src/diagnosis/key-sample/random-keys.ts';
 import { describeWith } from '../../support/describe-with.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { CHROMIUM } from './chromium.ts';
 import { DashboardTests } from './dashboard-browser.ts';
+import { expectNames } from './key-page.ts';
 
 const KEYS = 1_000_000;
 
@@ -40,6 +42,23 @@ describeWith([CHROMIUM], 'a million keys in the dashboard', () => {
     await page.getByText('Page 1').waitFor();
     expect(await callsOf('scan')).toBeGreaterThan(KEYS / 10_000);
     expect(await callsOf('keys')).toBe(0);
+  });
+
+  test('are scanned in large steps for a user who may read few of them', async () => {
+    await client.must('ACL', 'SETUSER', 'default', 'resetkeys', '~the-*');
+    onTestFinished(async () => void (await client.must('ACL', 'SETUSER', 'default', 'allkeys')));
+    const before = await callsOf('scan');
+    const page = await tests.open(`${address}#/keys`);
+    await expectNames(page, ['the-needle']);
+    await page.getByText('Page 1').waitFor();
+    expect((await callsOf('scan')) - before).toBeLessThan(KEYS / 1000);
+  });
+
+  test('give their memory by prefix from a bounded sample', async () => {
+    const page = await tests.open(`${address}#/hot-spots`);
+    await page.getByRole('button', { name: 'Sample' }).click();
+    await page.getByRole('row', { name: /^key:\* (1 M|99\d k) / }).waitFor();
+    expect(await callsOf('randomkey')).toBeLessThanOrEqual(SAMPLE_LIMITS.draws);
   });
 
   test('can be scanned for the biggest keys without blocking other clients or the page', async () => {

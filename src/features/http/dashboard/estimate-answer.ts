@@ -14,7 +14,7 @@ import type { HttpExchange } from '../http-exchange.ts';
 import { InfoFields } from './page/server-snapshot.ts';
 import { groupByPrefix, type PrefixMemory } from './prefix-memory.ts';
 import { commandsOf, lastReply, RefusedError, sendOutcome } from './user-commands.ts';
-import { denialIn, ReadableKeys } from './user-rights.ts';
+import { denialIn } from './user-rights.ts';
 
 /** The memory of one estimate: its compressor, the names of its keys, and one pipeline of values. */
 const RESERVED_BYTES = 8 << 20;
@@ -48,10 +48,14 @@ export async function prefixMemoryOf(exchange: HttpExchange): Promise<PrefixMemo
   const info = new Map(all);
   for (const { index } of denied) info.delete(`db${index}`);
   const isCompressed = actualCompression(info) !== null;
-  const readable = new ReadableKeys(session);
   let [drawn, accepted] = [0, 0];
   const keys = new RandomKeys(run, info, isCompressed ? 0 : MAX_STRING_BYTES, (name, db) => {
-    const isReadable = readable.has(name, db);
+    const reads = [
+      ['TYPE', name],
+      ['MEMORY', 'USAGE', name],
+      ['GETRANGE', name, '0', '0'],
+    ];
+    const isReadable = reads.every((words) => denialIn(session, words, db) === null);
     drawn++;
     accepted += Number(isReadable);
     return isReadable;

@@ -64,13 +64,14 @@ function redactSlowLog(entries: Plain[], reader: Reader): Plain {
 }
 
 /**
- * Keeps the arguments only if the command has keys, and all are readable. A command without keys, such as SCAN, and the
- * text of a script can mention any name.
+ * Keeps the arguments only if the command has keys, and all are readable. A command without keys, such as SCAN, the
+ * text of a script and the patterns of SORT can mention any name.
  */
 function redactCommand(words: string[], { readable, commands }: Reader): string[] {
   const args = Args.ofList(words);
   const command = commands.lookup(args);
-  const keys = command?.arityFits(args.count) && !command.isScript ? keysWithSpecs(command, args) : null;
+  const hasUnknownKeys = command === null || !command.arityFits(args.count) || command.isScript;
+  const keys = hasUnknownKeys || command.spec.readsUnnamedKeys?.(args) ? null : keysWithSpecs(command, args);
   if (keys?.every(({ at }) => readable.has(words[at], null))) return words;
   const name = words.slice(0, command?.parent ? 2 : 1);
   return name.length === words.length ? words : [...name, '(redacted)'];

@@ -40,12 +40,7 @@ export class PermittedApi {
     return actions.map(({ length }) => length > 0 && denials.splice(0, length).every((denial) => denial === null));
   }
 
-  /** Returns the names, such as `client|list`, of the commands that the user may run with some arguments. */
-  async commands(): Promise<ReadonlySet<string>> {
-    return new Set((await this.server.data('commands', {})) as string[]);
-  }
-
-  /** Like `commands`, but only those that the user may run on some writable key of `db`. */
+  /** Returns the lower-case names of the commands that the user may run on some writable key of `db`. */
   async writers(db: number): Promise<ReadonlySet<string>> {
     return new Set((await this.server.data('writers', { db })) as string[]);
   }

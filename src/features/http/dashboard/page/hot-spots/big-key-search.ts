@@ -72,13 +72,14 @@ export class BigKeySearch {
         names.map((name) => ['MEMORY', 'USAGE', name]),
         db,
       );
-      const refusal = sizes.find((size) => size instanceof CommandError);
-      if (refusal instanceof CommandError) throw refusal;
-      // A key that has expired since the scan has no size.
-      await this.merge(
-        db,
-        names.map((name, i) => ({ db, name, bytes: Number(sizes[i] ?? 0), type: '' })),
-      );
+      const failure = sizes.find((size) => size instanceof CommandError && !size.isForbidden);
+      if (failure !== undefined) throw failure;
+      // A key has no size if it has expired since the scan, or if a selector lets the user read it but not measure it.
+      const measured = names.flatMap((name, i) => {
+        const bytes = sizes[i];
+        return typeof bytes === 'number' ? { db, name, bytes, type: '' } : [];
+      });
+      await this.merge(db, measured);
       const tookMs = performance.now() - began;
       await new Promise((resolve) => setTimeout(resolve, tookMs));
     } while (cursor !== '0' && this.isRunning());

@@ -6,8 +6,7 @@ import {
   memoryPressure,
 } from '../../../../../diagnosis/compression-advice.ts';
 import { Fact, Part } from '../card-parts.tsx';
-import { useLoaded } from '../loaded-answer.ts';
-import { usePermittedApi } from '../permitted-api.ts';
+import { usePermittedCommands } from '../permitted-commands.ts';
 import { Refusal } from '../refusal.tsx';
 import type { ServerApi } from '../server-api.ts';
 import type { InfoFields } from '../server-snapshot.ts';
@@ -26,8 +25,7 @@ const factor = (ratio: number): string => `${ratio.toFixed(1)} ×`;
 export function CompressionCard({ info, api }: { info: InfoFields; api: ServerApi }) {
   const [estimate, setEstimate] = useState<Estimate>('none');
   const actual = actualCompression(info.fields);
-  const permitted = usePermittedApi(api);
-  const { value: commands, error } = useLoaded(() => permitted.commands(), [permitted]);
+  const commands = usePermittedCommands();
   const start = () => {
     setEstimate('running');
     api.compressionEstimate().then((advice) => setEstimate(advice ?? 'no-keys'), setEstimate);
@@ -36,17 +34,13 @@ export function CompressionCard({ info, api }: { info: InfoFields; api: ServerAp
     <section class="card compression" aria-labelledby="compression">
       <header>
         <h2 id="compression">Compression</h2>
-        {actual === null && SAMPLE_COMMANDS.every((name) => commands?.has(name)) ? (
+        {actual === null && SAMPLE_COMMANDS.every((name) => commands.has(name)) ? (
           <button type="button" disabled={estimate === 'running'} onClick={start}>
             Estimate
           </button>
         ) : null}
       </header>
-      {actual === null ? (
-        <Estimated info={info} estimate={error ?? estimate} />
-      ) : (
-        <Actual info={info} ratio={actual.ratio} />
-      )}
+      {actual === null ? <Estimated info={info} estimate={estimate} /> : <Actual info={info} ratio={actual.ratio} />}
     </section>
   );
 }
