@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import net from 'node:net';
 import { hasCode, removeQuietly, systemFiles } from '../../env/files.ts';
-import { type FromOwner, nextMessage, sendMessage } from './ipc-messages.ts';
+import { type FromOwner, nextMessage, sendMessage, THIS_THREAD } from './ipc-messages.ts';
 import { IpcPath, ipcFilesIn, proofPath } from './ipc-path.ts';
 
 /** The server cannot be reached. The message does not name the directory. */
@@ -61,7 +61,7 @@ async function prove(socket: net.Socket, proof: string): Promise<void> {
     if (!hasCode(error, 'EACCES', 'EPERM', 'EROFS')) throw error;
     throw new DirectoryError('refused', 'joining its server requires write access to the directory');
   }
-  sendMessage(socket, { kind: 'proved', thread: '', settings: [], startedMs: 0 });
+  sendMessage(socket, { kind: 'proved', thread: THIS_THREAD, settings: [], startedMs: 0 });
   const answer = await nextMessage<FromOwner>(socket);
   removeQuietly(systemFiles, proof);
   if (answer?.kind === 'loading') throw new DirectoryError('loading', 'its server is loading its data');

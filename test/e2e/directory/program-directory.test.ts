@@ -119,13 +119,15 @@ describe('the tools with --dir', () => {
     await (await open({ dir })).close();
     const cli = spawn(SKEIN.program, [...SKEIN.args, 'cli', '--dir', dir]);
     onTestFinished(() => void cli.kill());
-    const run = async (line: string) =>
-      String((await Promise.all([once(cli.stdout, 'data'), cli.stdin.write(line)]))[0]);
-    expect(await run('INCR n\n')).toBe('1\n');
+    cli.stdin.write('INCR n\n');
+    expect(String(await once(cli.stdout, 'data'))).toBe('1\n');
+    cli.stdout.pause();
     const { db, port } = await open({ dir, background: true, databases: 32 });
     expect([db.incr('n'), db.withDatabase(20).incr('n')]).toEqual([2, 1]);
     expect(db.call('INFO', 'server')).toContain(`tcp_port:${port}\r`);
-    expect(await run('INCR n\n')).toBe('3\n');
+    // As in redis-cli, the first command finds the connection closed, and the next one reconnects.
+    cli.stdin.end('PING\nINCR n\n');
+    expect((await cli.stdout.toArray()).join('')).toBe('3\n');
   });
 
   test.for<[Options, string]>([

@@ -43,6 +43,8 @@ import { serveTransactions } from './socket-transactions.ts';
 const NO_CONFIG_SET: ConfigSet = async () =>
   'the skein program that serves it has its own configuration, so omit the option or change that configuration';
 
+const SAME_THREAD = 'another copy of skein-server has it open in this thread, so synchronous calls would deadlock';
+
 /** What the IPC server tells an owner without an application: a background process, or `skein cli`. */
 export interface BackgroundEvents {
   /**
@@ -239,6 +241,7 @@ export class IpcServer {
         ? await this.askForProof(socket)
         : 'it is in use by an incompatible version of skein-server';
     if (typeof proved === 'string') return sendMessage(socket, { kind: 'refusal', text: proved });
+    if (proved.thread === THIS_THREAD) return sendMessage(socket, { kind: 'refusal', text: SAME_THREAD });
     if (this.background?.givesWay) return this.background.onReplace();
     this.whenServing(socket, (served) => this.host.watch(this.admit(socket, proved, served)));
     socket.on('drain', () => this.joiners.has(socket) && this.enter(() => this.sendWelcomes()));
@@ -319,9 +322,8 @@ export class IpcServer {
     } finally {
       removeQuietly(files, proof);
     }
-    if (answer.thread === THIS_THREAD)
-      return 'another copy of skein-server has it open in this thread, so synchronous calls would deadlock';
-    if (!socket.destroyed) this.countPresence(socket);
+    // `skein cli` connects to its own server, and must not wait for itself to leave.
+    if (!socket.destroyed && answer.thread !== THIS_THREAD) this.countPresence(socket);
     return answer;
   }
 
