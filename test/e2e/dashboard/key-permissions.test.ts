@@ -159,6 +159,15 @@ describeWith([CHROMIUM], 'the dashboard of a restricted user', () => {
     expect(String(await client.must('KEYS', 'classified:app:1'))).toBe('classified:app:1');
   });
 
+  test('redacts a slow command that the slow log has truncated', async () => {
+    const streams = ['app', 'classified'].flatMap((prefix) => Array.from({ length: 15 }, (_, i) => `${prefix}:${i}`));
+    await client.must('CONFIG', 'SET', 'slowlog-log-slower-than', 0);
+    await client.must('XREAD', 'STREAMS', ...streams, ...streams.map(() => 0));
+    await client.must('CONFIG', 'SET', 'slowlog-log-slower-than', -1);
+    const page = await openAs('~app:* +@all', 'hot-spots');
+    expect(await page.getByText(/^XREAD/).textContent()).toBe('XREAD (redacted)');
+  });
+
   test('searches an index of readable keys, and no index of others', async () => {
     await client.must('FT.CREATE', 'mine', 'PREFIX', 1, 'app:', 'SCHEMA', 'field', 'TEXT');
     await client.must('FT.CREATE', 'all', 'SCHEMA', 'field', 'TEXT');

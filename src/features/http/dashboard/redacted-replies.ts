@@ -14,6 +14,9 @@ import { ReadableKeys } from './user-rights.ts';
 /** A RESP2 reply as JSON. Each character of a string is one byte. */
 type Plain = string | number | null | Plain[];
 
+/** Matches the word with which the slow log replaces the last arguments of a long command. */
+const TRUNCATION = /^\.\.\. \(\d+ more arguments\)$/;
+
 interface Reader {
   readonly readable: ReadableKeys;
   readonly db: number;
@@ -65,12 +68,14 @@ function redactSlowLog(entries: Plain[], reader: Reader): Plain {
 
 /**
  * Keeps the arguments only if the command has keys, and all are readable. A command without keys, such as SCAN, the
- * text of a script and the patterns of SORT can mention any name.
+ * text of a script and the patterns of SORT can mention any name. In a truncated command, such as a long XREAD, keys
+ * can be mistaken for other arguments.
  */
 function redactCommand(words: string[], { readable, commands }: Reader): string[] {
   const args = Args.ofList(words);
   const command = commands.lookup(args);
-  const hasUnknownKeys = command === null || !command.arityFits(args.count) || command.isScript;
+  const isTruncated = TRUNCATION.test(words[words.length - 1]);
+  const hasUnknownKeys = command === null || isTruncated || !command.arityFits(args.count) || command.isScript;
   const keys = hasUnknownKeys || command.spec.readsUnnamedKeys?.(args) ? null : keysWithSpecs(command, args);
   if (keys?.every(({ at }) => readable.has(words[at], null))) return words;
   const name = words.slice(0, command?.parent ? 2 : 1);
