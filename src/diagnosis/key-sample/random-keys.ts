@@ -104,8 +104,11 @@ export class RandomKeys {
 
   /** Draws from each database until it has had `share` of its keys in draws. Returns the keys that are new. */
   private async drawKeys(databases: readonly Database[], share: number): Promise<DrawnKey[]> {
-    const from: Database[] = [];
-    for (const db of databases) for (; db.drawn < Math.round(share * db.keys); db.drawn++) from.push(db);
+    const from: (Database & { readonly turn: number })[] = [];
+    for (const db of databases)
+      for (; db.drawn < Math.round(share * db.keys); db.drawn++) from.push({ ...db, turn: (db.drawn + 0.5) / db.keys });
+    // Interleave the databases, because a limit can end the sample after any key.
+    from.sort((a, b) => a.turn - b.turn);
     const names = await this.ask(from.map(({ index }) => [index, ['RANDOMKEY']]));
     return from.flatMap(({ index: db, keys, expires }, i) => {
       const { kind, text: name } = names[i];
