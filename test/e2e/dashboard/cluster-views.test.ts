@@ -53,6 +53,12 @@ describeWith([CHROMIUM], 'the dashboard of a cluster node', () => {
     await (await enterLine(page, 'GET a')).getByText(`MOVED 15495 ${other.address}`).waitFor();
   });
 
+  test('offers no new key in a database other than 0, which a cluster lacks', async () => {
+    const page = await open(master, 'keys?db=3');
+    expect(await page.getByRole('alert').textContent()).toBe('ERR DB index is out of range');
+    expect(await page.getByRole('button', { name: 'New key' }).count()).toBe(0);
+  });
+
   test('shows the keys of a replica', async () => {
     await cluster.inSync(replica, master);
     const page = await open(replica, 'keys');

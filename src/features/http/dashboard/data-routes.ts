@@ -35,7 +35,9 @@ export function answerData(exchange: HttpExchange): void {
   const answer = ANSWERS.get(exchange.path.slice('/dashboard-data/'.length));
   if (answer === undefined) return exchange.fail(404, 'ERR unknown path');
   readJson(exchange, (body) => {
-    const question = questionOf(body, exchange.client.server.databases);
+    const { databases, placement } = exchange.client.server;
+    // A cluster refuses SELECT, and the page's pipeline would then continue in database 0.
+    const question = questionOf(body, placement?.splitsBySlot ? 1 : databases);
     if (typeof question === 'string') return exchange.fail(400, question);
     exchange.attempt(() => sendOutcome(exchange, async () => ({ result: await answer(exchange, question) })));
   });
