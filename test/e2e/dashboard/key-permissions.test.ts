@@ -113,6 +113,14 @@ describeWith([CHROMIUM], 'the dashboard of a restricted user', () => {
     expect(await page.getByRole('combobox', { name: 'Database' }).inputValue()).toBe('3');
   });
 
+  test('starts in an empty database if the user may use no other', async () => {
+    const page = await openAs('~* db=7 +@all', 'keys');
+    await page.getByRole('button', { name: 'New key' }).click();
+    await answer(page, 'Add', 'first', '', 'value');
+    await expectNames(page, ['first']);
+    expect(await page.getByRole('combobox', { name: 'Database' }).inputValue()).toBe('7');
+  });
+
   test('finds the biggest keys of a reader, who gets no other hot spots', async () => {
     const page = await openAs('~app:* +@read', 'hot-spots');
     await page.getByRole('button', { name: 'Search' }).click();

@@ -26,16 +26,18 @@ export function commandsWithWritableKeys(session: Session, db: number): string[]
   return commandsAllowedBy(session, writers);
 }
 
-/** Returns the databases that have keys and that the user may scan. The count is null without permission for DBSIZE. */
+/**
+ * Returns the databases that the user may scan and that have keys, or the first of them if all are empty. The count is
+ * null without permission for DBSIZE.
+ */
 export function scannableDatabases(session: Session): [db: number, keys: number | null][] {
   const { databases, spaces } = session.server;
-  const found: [number, number | null][] = [];
-  for (let db = 0; db < databases; db++) {
-    const keys = spaces.reduce((sum, space) => sum + space.visibleCount(db), 0);
-    if (keys > 0 && denialIn(session, ['SCAN', '0'], db) === null)
-      found.push([db, denialIn(session, ['DBSIZE'], db) === null ? keys : null]);
-  }
-  return found;
+  const keysIn = (db: number) => spaces.reduce((sum, space) => sum + space.visibleCount(db), 0);
+  const mayScan = (db: number) => denialIn(session, ['SCAN', '0'], db) === null;
+  const all = Array.from({ length: databases }, (_, db) => db);
+  const used = all.filter((db) => keysIn(db) > 0 && mayScan(db));
+  const offered = used.length > 0 ? used : all.values().filter(mayScan).take(1).toArray();
+  return offered.map((db) => [db, denialIn(session, ['DBSIZE'], db) === null ? keysIn(db) : null]);
 }
 
 /** Decides which key names a user may see: those that one selector lets the user read with at least one command. */

@@ -45,7 +45,7 @@ export class PermittedApi {
     return new Set((await this.server.data('writers', { db })) as string[]);
   }
 
-  /** Returns the databases that have keys and may be scanned, each with its number of keys if the user may know it. */
+  /** Returns the databases to scan (../user-rights.ts), each with its number of keys if the user may know it. */
   async databases(): Promise<ReadonlyMap<number, number | null>> {
     return new Map((await this.server.data('databases', {})) as [number, number | null][]);
   }
