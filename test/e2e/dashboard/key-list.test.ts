@@ -109,6 +109,20 @@ describeWith([CHROMIUM], 'the list of keys', () => {
     await page.getByText('Page 2').waitFor();
   });
 
+  test('does not take a double click on Next for Stop', async () => {
+    await create(numbered(201));
+    const page = await open();
+    await keyList(page).getByRole('link').nth(99).waitFor();
+    const held = Promise.withResolvers<void>();
+    await page.route('**/pipeline', (route) => held.promise.then(() => route.continue()));
+    await page.getByRole('button', { name: 'Next' }).click();
+    await page.getByRole('button', { name: 'Stop' }).waitFor();
+    await page.mouse.down();
+    await page.mouse.up();
+    held.resolve();
+    await page.getByText('Page 2').waitFor();
+  });
+
   test('Refresh shows the changes of other clients in the list, the tree and the value', async () => {
     await create(['a:1']);
     const page = await open('keys?key=a:1');

@@ -190,11 +190,10 @@ function Pages({ keys, state: { page, hasMore, isBusy, passed, rows } }: { keys:
         <button type="button" onClick={() => keys.stop()}>
           Stop
         </button>
-      ) : (
-        <button type="button" disabled={!hasMore || isBusy} onClick={() => keys.turnTo(page + 1)}>
-          Next
-        </button>
-      )}
+      ) : null}
+      <button type="button" disabled={!hasMore || isBusy} onClick={() => keys.turnTo(page + 1)}>
+        Next
+      </button>
     </footer>
   );
 }
