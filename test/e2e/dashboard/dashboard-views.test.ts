@@ -6,7 +6,7 @@ import type { RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { CHROMIUM } from './chromium.ts';
-import { DashboardTests } from './dashboard-browser.ts';
+import { DashboardTests, signIn } from './dashboard-browser.ts';
 
 describeWith([CHROMIUM], 'the dashboard', () => {
   const tests = new DashboardTests();
@@ -26,6 +26,19 @@ describeWith([CHROMIUM], 'the dashboard', () => {
   const figure = (page: Page, card: string) =>
     page.getByRole('region', { name: card, exact: true }).locator('dd').first();
   const open = (view: string) => tests.open(`${address}#/${view}`);
+
+  test('fits the header into the window, with a long user name', async () => {
+    const user = 'an-operator-with-a-long-name';
+    await client.must('ACL', 'SETUSER', user, 'on', '>pw', '+@all');
+    const page = await open('console');
+    await page.getByRole('button', { name: 'Sign out' }).click();
+    await signIn(page, user, 'pw');
+    await page.locator('.state .uptime').waitFor();
+    for (const width of [1280, 1366, 1440]) {
+      await page.setViewportSize({ width, height: 800 });
+      expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width);
+    }
+  });
 
   test('shows live stats, shards and the state of the journal', async () => {
     const page = await open('overview');
