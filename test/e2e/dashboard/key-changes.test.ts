@@ -85,4 +85,14 @@ describeWith([CHROMIUM], 'changes in the key browser', () => {
     await answer(page, 'Delete');
     await expectNames(page, []);
   });
+
+  test('goes back when the only element of the last page is deleted', async () => {
+    await client.must('RPUSH', 'k', ...Array.from({ length: 100 }, (_, i) => `early-${i}`), 'last');
+    const page = await tests.open(address);
+    await details(page).getByRole('button', { name: 'Next' }).click();
+    await page.getByRole('row', { name: 'last' }).getByRole('button', { name: 'Delete' }).click();
+    await answer(page, 'Delete');
+    await page.getByRole('row', { name: 'early-99' }).waitFor();
+    expect(await run('LLEN k')).toBe('100');
+  });
 });

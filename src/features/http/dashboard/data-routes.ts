@@ -4,7 +4,6 @@
  */
 import type { HttpExchange } from '../http-exchange.ts';
 import { readJson } from '../rest-commands.ts';
-import { prefixMemoryOf } from './estimate-answer.ts';
 import { runRedacted } from './redacted-replies.ts';
 import { sendOutcome, type Words } from './user-commands.ts';
 import { commandsWithWritableKeys, denialIn, runnableCommands, scannableDatabases } from './user-rights.ts';
@@ -27,7 +26,7 @@ const ANSWERS: ReadonlyMap<string, Answerer> = new Map<string, Answerer>([
   ['writers', ({ client }, { db }) => commandsWithWritableKeys(client.session, db)],
   ['databases', ({ client }) => scannableDatabases(client.session)],
   ['redacted', (exchange, { db, commands }) => runRedacted(exchange, commands[0] ?? [''], db)],
-  ['prefixes', prefixMemoryOf],
+  ['prefixes', async (exchange) => (await import('./estimate-answer.ts')).prefixMemoryOf(exchange)],
 ]);
 
 /** Answers with status 404 for an unknown name. The caller must have authenticated the request. */

@@ -1,5 +1,5 @@
 /** The elements of a list, hash, set, sorted set or stream, in pages. */
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { type Bytes, beginningOf, isEditable, isText, shownBytes, shownName } from '../byte-string.ts';
 import { useLoaded } from '../loaded-answer.ts';
 import { Refusal } from '../refusal.tsx';
@@ -55,6 +55,10 @@ export function ElementTable(props: ShownElements) {
   const [starts, setStarts] = useState<readonly Bytes[]>([kind.first]);
   const from = starts[starts.length - 1];
   const { value: page, error } = useLoaded(() => readPage(props, from), [api, db, name, kind, version, from]);
+  // Go back if the last page has become empty. A scan may return an empty page before its end.
+  useEffect(() => {
+    if (page?.rows.length === 0 && page.next === null && starts.length > 1) setStarts(starts.slice(0, -1));
+  }, [page]);
 
   if (error !== null) return <Refusal error={error} />;
   if (page === null) return null;
