@@ -87,12 +87,12 @@ describeWith([CHROMIUM], 'changes in the key browser', () => {
   });
 
   test('goes back when the only element of the last page is deleted', async () => {
-    await client.must('RPUSH', 'k', ...Array.from({ length: 100 }, (_, i) => `early-${i}`), 'last');
+    await client.must('ZADD', 'k', ...Array.from({ length: 100 }, (_, i) => [i, `early-${i}`]).flat(), 100, 'last');
     const page = await tests.open(address);
     await details(page).getByRole('button', { name: 'Next' }).click();
     await page.getByRole('row', { name: 'last' }).getByRole('button', { name: 'Delete' }).click();
     await answer(page, 'Delete');
     await page.getByRole('row', { name: 'early-99' }).waitFor();
-    expect(await run('LLEN k')).toBe('100');
+    expect(await run('ZCARD k')).toBe('100');
   });
 });
