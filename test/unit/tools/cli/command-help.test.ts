@@ -26,7 +26,7 @@ test.each([
   ['config set port 1', 'parameter value [parameter value ...]'],
   [
     'ft.create i on json prefix 2 a b stopwords 0',
-    `[LANGUAGE language] [TEMPORARY seconds] [SKIPINITIALSCAN] SCHEMA ${FIELDS}`,
+    `[LANGUAGE language] [TEMPORARY seconds] [SKIPINITIALSCAN] [IFNOTEXISTS] SCHEMA ${FIELDS}`,
   ],
   ['ft.create i prefix 3 a b c schema', FIELDS],
   ['ft.cursor read i', 'cursor-id [COUNT count]'],
