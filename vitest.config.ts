@@ -69,7 +69,7 @@ const BEFORE_MERGE = [
   'test/e2e/crash/{commit-log,crash-check,half-written-transaction,kill-under-load}.test.ts',
   'test/e2e/crash/{killed-transactions,replayed-records}.test.ts',
   'test/e2e/differential/{generated-commands,lua-strings,lua-syntax,lua-wasm,random-commands,sort-commands}.test.ts',
-  'test/e2e/directory/{background-server,unusual-processes}.test.ts',
+  'test/e2e/directory/unusual-processes.test.ts',
   'test/e2e/features/{bloom-clients,feature-list,json-clients,search-clients,sketch-clients}.test.ts',
   'test/e2e/fuzz/command-reach.test.ts',
   'test/e2e/health/{crowded-server,skein-health,stalls}.test.ts',
