@@ -146,10 +146,11 @@ async function expectTidy(server: ServerProcess): Promise<void> {
   const home = join(server.directory, 'appendonlydir');
   // The partial snapshot of a killed server stays, as in Redis.
   const others = new RegExp(`^(?:dump|temp-(?!${server.pid}\\.)\\d+)\\.rdb$`);
-  const isLock = (name: string): boolean => name.endsWith('.claim');
+  const isLock = (name: string): boolean => name.startsWith('.skein-');
   const names = (): string[] => readdirSync(server.directory).filter((name) => !others.test(name) && !isLock(name));
   expect(names()).toEqual(['appendonlydir']);
-  expect(readdirSync(server.directory).filter(isLock)).toHaveLength(2);
+  // The locks of the AOF, the snapshot and the ownership, and the socket for joined processes.
+  expect(readdirSync(server.directory).filter(isLock)).toHaveLength(4);
   const always = readdirSync(home).filter((name) => name !== COMMIT_LOG);
   expect(always.sort()).toEqual(['.gitignore', 'appendonly.aof.manifest', 'shard-0', 'shard-1', 'skein.manifest']);
   for (let shard = 0; shard < SHARDS; shard++) expect(readdirSync(join(home, `shard-${shard}`))).toHaveLength(3);

@@ -17,14 +17,18 @@ import { newDirectory } from './surroundings.ts';
 const PROGRAM = `
 const library = process.argv[2], { createServer } = require(library), { Socket } = require('node:net');
 let server, db;
-function dieAt(method, text) {
-  const original = Socket.prototype[method];
-  Socket.prototype[method] = function (bytes, ...rest) {
-    if (String(bytes).includes(text)) process.kill(process.pid, 'SIGKILL');
-    return original.call(this, bytes, ...rest);
+function hookOn(prototype, method) {
+  const original = prototype[method];
+  let fatal = null;
+  prototype[method] = function (...args) {
+    if (fatal !== null && args.some((one) => Buffer.isBuffer(one) && one.includes(fatal))) process.kill(process.pid, 'SIGKILL');
+    return original.apply(this, args);
   };
+  return (text) => void (fatal = text);
 }
-const dieBefore = (text) => dieAt('push', text), dieAfter = (text) => dieAt('write', text);
+const dieBefore = hookOn(Socket.prototype, 'push');
+// Replies bypass Socket.write, and the server may keep a reference to the native method.
+const dieAfter = hookOn(process.binding('pipe_wrap').Pipe.prototype, 'writeBuffer');
 function dieAtJournal(text, moment) {
   const fs = require('node:fs');
   for (const method of ['writeSync', 'writevSync']) {

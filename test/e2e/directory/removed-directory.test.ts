@@ -74,9 +74,13 @@ test('a cluster node exits with status 1 when its directory is removed', async (
 test('a server with save points moves its lock to the new file after CONFIG SET dbfilename', async () => {
   const server = await start({ save: [900, 1], 'enable-protected-configs': 'yes' });
   const claims = (): string[] => readdirSync(server.directory).filter((name) => name.endsWith('.claim'));
-  const [first] = claims();
+  // The second lock is that of the socket for `--dir`, which keeps its name.
+  const before = claims();
   await (await server.connect()).must('CONFIG', 'SET', 'dbfilename', 'other.rdb');
-  await waitUntil('the new lock', () => claims().length === 1 && claims()[0] !== first);
+  await waitUntil('the new lock', () => {
+    const now = claims();
+    return now.length === 2 && new Set([...before, ...now]).size === 3;
+  });
 });
 
 test('a directory replaced under a running server keeps its journal files, and SAVE still works', async () => {

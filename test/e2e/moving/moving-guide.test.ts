@@ -79,9 +79,9 @@ async function expectFence(directory: string): Promise<void> {
 
 function contentsOf(directory: string): string[] {
   const paths = readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => join(directory, name));
-  // Ignore lock files (.claim): the next owner of a directory removes those left by a killed process.
+  // Ignore locks and sockets: the next owner of a directory removes those left by a killed process.
   return paths
-    .filter((path) => !path.endsWith('.claim'))
+    .filter((path) => !/\.(claim|ipc)$/.test(path))
     .map((path) => `${path} ${statSync(path).isFile() ? readFileSync(path, 'latin1') : ''}`);
 }
 
