@@ -79,7 +79,7 @@ test.each([
   ['--workload dump.rdb', 2, 'not valid JSON'],
   ['--dir missing', 2, 'Cannot create a directory in missing'],
   ['--record ./no.sock', 1, 'cannot record ./no.sock: No such file'],
-  ['--live ./no.sock', 2, '--dir cannot be used with --live'],
+  ['--live ./no.sock', 2, '--live takes an address or --dir, not both'],
   ['--machine', 0, 'cores'],
 ])('%s exits with %i', async (line, status, text) => {
   expect(await tune(line)).toEqual({ status, text: expect.stringContaining(text) });

@@ -96,6 +96,6 @@ test('the shop serves every request through a reload that adds maxmemory, and do
   expect(db.get('revenue')).toBe(String(sold * TEA_CENTS));
   expect(await db.async.call('CONFIG', 'GET', 'maxmemory')).toEqual({ maxmemory: String(256 * 2 ** 20) });
   expect(await serverPidOf(join(project, 'data'))).toBe(serverPid);
-  expect(logged(project, 'out', 'Ready to accept')).toHaveLength(1);
+  expect(logged(project, 'out', 'DB loaded')).toHaveLength(1);
   expect(logged(project, 'error')).toEqual([]);
 });
