@@ -51,6 +51,12 @@ export type BackgroundHost = Scheduler & Pick<Host, 'clock' | 'pause'> & { reado
 
 const STEPS: DataSetSteps = { beginCreation, sealCreation, moveCreation, sweepCreation };
 
+/**
+ * The writer of each thread's last complete file, with about 2 MB of buffers at most. V8 discards optimized code once no
+ * object of a class that it uses is alive, so without this every snapshot would compile the writer again.
+ */
+const lastWriters = new WeakMap<ShardAccess, SnapshotWriter>();
+
 /** Returns the function that runs the tasks of one thread. It blocks the thread until the task has finished. */
 export function backgroundTaskRunner(
   host: BackgroundHost & Pick<Host, 'random'>,
@@ -153,8 +159,9 @@ class SaveRun {
   private writeFile(target: SaveFile): void {
     // Waiting for the disk prolongs the snapshot, so the syncs stop before copy-on-write memory makes writes wait.
     const file = this.openFile(target, () => this.task.syncsIncrementally && this.access.snapshotMemory.hasCapacity());
-    this.write(target.shards, this.beginFile(target.shards, file));
+    const writer = this.write(target.shards, this.beginFile(target.shards, file));
     this.finishFile(file, target);
+    lastWriters.set(this.access, writer);
   }
 
   private openFile({ directory, workingName }: SaveFile, maySync?: () => boolean): RdbFileWriter {
@@ -186,7 +193,7 @@ class SaveRun {
     return output;
   }
 
-  private write(shards: readonly number[], output: SnapshotOutput): void {
+  private write(shards: readonly number[], output: SnapshotOutput): SnapshotWriter {
     const { task, access, pace, result } = this;
     const rules = new DurabilityRules(task.rules);
     const writer = new SnapshotWriter(
@@ -211,5 +218,6 @@ class SaveRun {
     result.lossyKeys = writer.lossyKeys;
     result.keptBytes = writer.keptBytes;
     result.longestSliceMs = writer.longestSliceMs;
+    return writer;
   }
 }
