@@ -1,5 +1,6 @@
 /** The tasks that run on the background thread: writing an RDB file, syncing files, and creating a data set. */
 
+import { forgetLongViews } from '../../../native-free-shm/bytes.ts';
 import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import { errnoOf, type Files } from '../../env/files.ts';
@@ -90,6 +91,8 @@ export function runSave(host: BackgroundHost, task: SaveTask, access = accessFor
     memory === undefined ? host.files : new DiskWaits(memory, host.clock).measuredFiles('admin', host.files);
   const result = new SaveRun(host, files, task, access).run();
   access.mustHoldNothing();
+  // Nothing else does this on a background thread, so each snapshot would leave the buffers of its huge elements behind.
+  forgetLongViews();
   return result;
 }
 
