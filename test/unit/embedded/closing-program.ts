@@ -97,7 +97,9 @@ async function use(server: SkeinServer) {
   const { db } = server;
   const client = new Redis({ ...ioredisOptions(server), retryStrategy: null }).on('error', () => {});
   if (runsAllCommands) await runAllCommands(client);
-  await db.async.set('text', 'a');
+  await db.async.set('text', 'a'.repeat(100));
+  // The text is long enough for LZF, which caches a view of the shard's memory.
+  await db.async.call('DUMP', 'text');
   const errors = [await db.async.lpop('text').catch((error) => error)];
   try {
     db.llen('text');

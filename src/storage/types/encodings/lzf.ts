@@ -6,6 +6,7 @@
  *   111ddddd LLLLLLLL dddddddd    L + 9 bytes from d + 1 bytes before here
  */
 import { copyByView, LastView } from '../../../../native-free-shm/bytes.ts';
+import { afterEachServer } from '../../../env/module-state.ts';
 
 const HASH_BITS = 14;
 const MAX_DISTANCE = 8192;
@@ -18,6 +19,10 @@ const SAMPLE_INTERVAL_BYTES = 16 * 1024;
 const sampleOutput = Buffer.alloc(SAMPLE_BYTES);
 const inputViews = new LastView();
 const outputViews = new LastView();
+afterEachServer(() => {
+  inputViews.forget();
+  outputViews.forget();
+});
 
 /**
  * The hash table of the compressor: the last position of each 3-byte sequence. Positions keep increasing across calls,
