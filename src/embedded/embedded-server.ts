@@ -141,10 +141,12 @@ export interface OwnOptions {
  */
 export async function startInThisThread(options: ServerOptions, own: OwnOptions = {}): Promise<EmbeddedServer> {
   const { log, plan, follows, loaded, wantsFreePort } = parseOptions(options, own.inherited);
-  const host = new EmbeddedHost((line) => {
+  const logAndSend = (line: string): void => {
     log(line);
-    if (own.background !== undefined) ipcServer!.sendLog(line);
-  }, own.clock);
+    ipcServer!.sendLog(line);
+  };
+  // A closure from this scope keeps all memory alive after `close`, so only a process that then exits may keep one.
+  const host = new EmbeddedHost(own.background === undefined ? log : logAndSend, own.clock);
   host.letsProcessEnd = own.letsProcessEnd === true;
   host.isPrompt = follows;
   const changes = own.changes ?? firstChanges(loaded, own.isPortClosed ?? options.port === false);
