@@ -352,4 +352,9 @@ export const CAUSES: ReadonlyMap<string, string> = new Map([
     'INFO',
     'Each call reads the resident memory from the kernel, which Redis does ten times a second, and adds up the statistics of all shards. The remaining time is spread over formatting the fields.',
   ],
+  [
+    'INFO memory',
+    'Each call reads the resident memory from the kernel, adds up the tables of all databases in all shards, and formats the fields.',
+  ],
+  ['AROP a:# 0 99 SUM', 'The elements are stored as text, so each call visits and parses all 100 of them.'],
 ]);
