@@ -46,7 +46,7 @@ export class ConnectionOutput implements OutputSink {
   closed = false;
   readonly pushes = new PendingPushes();
   private readonly owner: OutputOwner;
-  /** It starts as NULL_WRITER, or the first `discard` would change the field's type, and deoptimize the request path. */
+  /** It starts as NULL_WRITER, or the first `discard` would change its type, and deoptimize the request path. */
   private writer = NULL_WRITER;
   private readonly counters: Float64Array;
   private readonly clientRecords: ClientRecords;

@@ -91,7 +91,7 @@ export function runSave(host: BackgroundHost, task: SaveTask, access = accessFor
     memory === undefined ? host.files : new DiskWaits(memory, host.clock).measuredFiles('admin', host.files);
   const result = new SaveRun(host, files, task, access).run();
   access.mustHoldNothing();
-  // Nothing else does this on a background thread, so each snapshot would leave the buffers of its huge elements behind.
+  // Nothing else does this on a background thread, so each snapshot would keep the buffers of its huge elements.
   forgetLongViews();
   return result;
 }
