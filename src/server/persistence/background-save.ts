@@ -53,8 +53,8 @@ export type BackgroundHost = Scheduler & Pick<Host, 'clock' | 'pause'> & { reado
 const STEPS: DataSetSteps = { beginCreation, sealCreation, moveCreation, sweepCreation };
 
 /**
- * The writer of each thread's last complete file, with a few MB of buffers at most. V8 discards optimized code once
- * no object of a class that it uses is alive, so without this every snapshot would compile the writer again.
+ * The writer of each thread's last complete file, with a few MB of buffers at most. It is never read, but keeps its
+ * hidden classes alive. A major garbage collection would otherwise free them, and discard the writer's optimized code.
  */
 const lastWriters = new WeakMap<ShardAccess, SnapshotWriter>();
 
