@@ -5,6 +5,8 @@ import { hasCode, removeQuietly, systemFiles } from '../../env/files.ts';
 import { type FromOwner, nextMessage, sendMessage, THIS_THREAD } from './ipc-messages.ts';
 import { IpcPath, ipcFilesIn, proofPath } from './ipc-path.ts';
 
+const NO_SERVER = 'no server runs on this directory, or only a library server without an AOF or with replicaof';
+
 /** The server cannot be reached. The message does not name the directory. */
 export class DirectoryError extends Error {
   readonly reason: 'no server' | 'loading' | 'refused';
@@ -22,7 +24,7 @@ export class DirectoryError extends Error {
 export async function connectToDirectory(dir: string): Promise<net.Socket> {
   const offers = (await Promise.all(ipcFilesIn(dir).map((file) => greet(dir, file)))).filter((one) => one !== null);
   try {
-    if (offers.length === 0) throw new DirectoryError('no server', 'no server runs on this directory');
+    if (offers.length === 0) throw new DirectoryError('no server', NO_SERVER);
     if (offers.length > 1) throw new DirectoryError('refused', 'several servers run on this directory: use a port');
     await prove(offers[0].socket, proofPath({ dir }, offers[0].nonce));
     return offers[0].socket;

@@ -8,7 +8,7 @@ import type { Reply } from '../../resp/reply-decoder.ts';
 import type { CliOptions } from './cli-options.ts';
 import { leadingInteger } from './option-values.ts';
 import { formatReply, rawText } from './reply-formats.ts';
-import { type Address, LinkError, ServerLink } from './server-link.ts';
+import { type Address, describeAddress, LinkError, ServerLink } from './server-link.ts';
 
 export interface Console {
   /** Writes a byte string to standard output. */
@@ -74,9 +74,10 @@ export class ClientSession {
     try {
       this.link = await ServerLink.open(this.address);
     } catch (error) {
-      const { host, port, socket } = this.address;
       if (!isQuiet)
-        this.console.warn(`Could not connect to Redis at ${socket || `${host}:${port}`}: ${(error as Error).message}`);
+        this.console.warn(
+          `Could not connect to Redis at ${describeAddress(this.address)}: ${(error as Error).message}`,
+        );
       return false;
     }
     const { user, password, resp3 } = this.options;

@@ -12,6 +12,11 @@ import { systemReason } from './option-values.ts';
 
 export type Address = Pick<CliOptions, 'host' | 'port' | 'socket' | 'isDirectory' | 'tls'>;
 
+/** Returns the directory, the socket, or the host and port, for a message. */
+export function describeAddress({ host, port, socket }: Address): string {
+  return socket || `${host}:${port}`;
+}
+
 const HIGH_WATER_REPLIES = 1000;
 
 /** The connection could not be opened, or has closed. */

@@ -1,7 +1,7 @@
 /** `skein health`: performs the checks of `/readyz` and `/healthz` over the RESP port instead of HTTP. */
 import { DirectoryError } from '../../embedded/join/tool-connection.ts';
 import { UsageError } from '../cli/option-values.ts';
-import { LinkError, ServerLink } from '../cli/server-link.ts';
+import { describeAddress, LinkError, ServerLink } from '../cli/server-link.ts';
 import { HEALTH_USAGE, type HealthOptions, parseHealthOptions } from './health-options.ts';
 
 /**
@@ -57,7 +57,7 @@ async function findReasons({ address, isLiveness, login }: HealthOptions): Promi
     // On a Unix socket, a server that rejects the client can close the connection before the command is written. The
     // server is then alive.
     if (code === 'EPIPE' && isLiveness) return [];
-    return [`no-answer: ${address.socket || `${address.host}:${address.port}`}: ${error.message}`];
+    return [`no-answer: ${describeAddress(address)}: ${error.message}`];
   }
 }
 

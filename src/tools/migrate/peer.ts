@@ -3,7 +3,7 @@ import type { Host } from '../../env/host.ts';
 import { processHost } from '../../env/process-host.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import { DIALECTS, type Dialect, dialectOfInfo } from '../../storage/keyspace/rdb/dialects.ts';
-import { ServerLink } from '../cli/server-link.ts';
+import { describeAddress, ServerLink } from '../cli/server-link.ts';
 import { type InfoFields, infoFields, withTimeout } from '../tune/server-questions.ts';
 import { showProgress } from '../tune/tune-screen.ts';
 import type { Endpoint } from './migrate-options.ts';
@@ -81,7 +81,7 @@ export class Peer {
     host: PeerHost,
   ): Promise<Peer> {
     const link = await withTimeout(ServerLink.open(endpoint, host.network), 0, host.after).catch((error: Error) => {
-      throw new MigrateError(`The ${role} at ${endpoint.host}:${endpoint.port} cannot be reached: ${error.message}`);
+      throw new MigrateError(`The ${role} at ${describeAddress(endpoint)} cannot be reached: ${error.message}`);
     });
     const peer = new Peer(role, endpoint, link, secrets, host);
     await peer.introduce().catch((error) => {

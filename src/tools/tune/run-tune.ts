@@ -1,4 +1,5 @@
 /** The program `skein tune`. */
+
 import { constants } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { CompressionAdvice } from '../../diagnosis/compression-advice.ts';
@@ -8,6 +9,7 @@ import { systemFiles } from '../../env/files.ts';
 import { askPassword } from '../cli/ask-password.ts';
 import type { CliOptions } from '../cli/cli-options.ts';
 import { systemReason, UsageError } from '../cli/option-values.ts';
+import { describeAddress } from '../cli/server-link.ts';
 import { compareSettings, minTrialMs, type TestBed } from './comparison.ts';
 import { type DiagnosisReport, diagnoseLive, diagnoseTrial } from './diagnose-server.ts';
 import { LoadGenerator } from './load-generator.ts';
@@ -75,7 +77,7 @@ async function observe<T>(
   observer: (server: CliOptions, seconds: number, wait: () => Promise<void>) => Promise<T>,
 ): Promise<T> {
   if (server.asksPassword) server.password = await askPassword();
-  const address = server.socket || `${server.host}:${server.port}`;
+  const address = describeAddress(server);
   showProgress(`Watching ${address} for ${seconds} s`);
   const stop = new AbortController();
   const interrupt = (signal: NodeJS.Signals) => stop.abort(new Interrupted(signal, 'interrupted'));
