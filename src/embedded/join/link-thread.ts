@@ -43,7 +43,7 @@ const JOINS_PER_LOCK = 10;
  * compete afterwards, because the successor may also have exited.
  */
 const SUCCESSOR_HEAD_START = 50;
-/** How often a process replaces an older background server, which its older joiners may start again. */
+/** How often in a row a process replaces an older background server, which its older joiners may start again. */
 const MAX_REPLACEMENTS = 3;
 /** How many background processes in a row may be killed before they have loaded the data. */
 const MAX_BACKGROUND_EXITS = 5;
@@ -197,7 +197,7 @@ export class LinkThread {
     this.previous = start.previous;
     for (const text of start.warnings) this.warn('SKEIN_OPTION_NOT_APPLIED', text);
     if (this.welcome?.owner === 'background' && !this.hasOwnerLeft && this.failedStarts === 0)
-      this.warn('SKEIN_SERVER_FAILED', 'its background server was killed or has failed, and is started again');
+      this.warn('SKEIN_SERVER_FAILED', 'its background server was killed or has failed. The data is loaded again');
     const inheritance: Inheritance = {
       location,
       inherited: this.settings,
@@ -293,7 +293,8 @@ export class LinkThread {
     const proof = proofPath(location, nonce);
     // Create the file exclusively, because the owner has chosen its name and may have put a symbolic link there.
     files.close(files.open(proof, OPEN.create));
-    const canSucceed = this.lock === null && this.host.missingPermission(location) === null;
+    const canSucceed =
+      this.lock === null && this.welcome?.owner !== 'program' && this.host.missingPermission(location) === null;
     const wishes = { startedMs: canSucceed ? this.host.startedMs() : 0, idleTimeoutMs, wantsLog };
     sendMessage(socket, { kind: 'proved', thread, settings: this.settings, previous: this.previous, ...wishes });
     for (;;) {
@@ -335,13 +336,14 @@ export class LinkThread {
   }
 
   /**
-   * Asks an older background server to close, before the application gets to use it. Returns true if this process
-   * waits for that.
+   * Asks an older background server to close, also one that an older process has started after a kill. Returns true if
+   * this process waits for that.
    */
   private replaces({ owner, version, token }: Welcome): boolean {
     if (token === this.replacedToken) return true;
-    const mayReplace = !this.hasJoined && this.data.idleTimeoutMs !== undefined && this.replacements < MAX_REPLACEMENTS;
-    if (!mayReplace || owner !== 'background' || !isNewer(SKEIN_VERSION, version)) return false;
+    const isOlder = owner === 'background' && isNewer(SKEIN_VERSION, version);
+    if (!isOlder) this.replacements = 0;
+    if (!isOlder || this.data.idleTimeoutMs === undefined || this.replacements === MAX_REPLACEMENTS) return false;
     this.replacements++;
     this.replacedToken = token;
     sendMessage(this.control!, { kind: 'replace' });

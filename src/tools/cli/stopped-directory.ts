@@ -1,7 +1,7 @@
 /** `skein cli --dir` for a directory on which no server runs: the CLI serves it itself while it works. */
 import { join, resolve } from 'node:path';
 import { startInThisThread } from '../../embedded/embedded-server.ts';
-import { lockOwnership } from '../../embedded/join/ipc-path.ts';
+import { lockOwnership, missingPermission } from '../../embedded/join/ipc-path.ts';
 import type { BackgroundEvents } from '../../embedded/join/owner/ipc-server.ts';
 import { startError } from '../../embedded/start-checks.ts';
 import { systemFiles } from '../../env/files.ts';
@@ -15,6 +15,8 @@ const JOURNAL = 'appendonlydir';
  * what the defaults would have written. In any other directory its writes could be lost, or prevent the next start.
  */
 function obstacleIn(dir: string): string | null {
+  const denial = missingPermission({ dir, name: JOURNAL });
+  if (denial !== null) return denial;
   const has = (...names: string[]): boolean => systemFiles.exists(join(dir, ...names));
   if (has('raft', 'identity')) return "it is a Raft member's directory";
   if (has('nodes.conf')) return "it is a cluster node's directory";
@@ -55,7 +57,8 @@ export async function whileServing(given: string, use: () => Promise<number>): P
     throw new LinkError(`${given}: ${context}${(startError(error) as Error).message}`);
   };
   const obstacle = await Promise.try(obstacleIn, location.dir).catch(failure(''));
-  if (obstacle !== null) throw new LinkError(`No server runs on ${given}, and skein cli cannot open it: ${obstacle}.`);
+  if (obstacle !== null)
+    throw new LinkError(`No server can be joined on ${given}, and skein cli cannot open it: ${obstacle}.`);
   const lock = await Promise.try(lockOwnership, location).catch(failure(''));
   if (lock === null) return null;
   const visitors = new Visitors();

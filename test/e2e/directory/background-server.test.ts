@@ -147,6 +147,22 @@ describe('a background server', () => {
     expect([await writing, pidOf(server)]).toEqual([Number(server.db.get('n')), pid]);
   });
 
+  test('does not stay older than a joined package after a kill', async () => {
+    const dir = backgroundDirectory();
+    const older = await Opener.start(await libraryOfVersion('0.0.9'));
+    const newer = await Opener.open({ dir, ...BACKGROUND });
+    await older.open({ dir, ...BACKGROUND });
+    const pid = (await serverPidOf(dir))!;
+    newer.child.kill('SIGSTOP');
+    process.kill(pid, 'SIGKILL');
+    await exitOf(pid);
+    const readInfo = async () => String(await older.run("db.incr('n'), db.call('INFO', 'server')"));
+    expect(await readInfo()).toContain('skein_version:0.0.9');
+    newer.child.kill('SIGCONT');
+    await waitUntil('the newer server', async () => (await readInfo()).includes(`skein_version:${SKEIN_VERSION}`));
+    expect(await newer.run("db.get('n')")).toBe(await older.run("db.get('n')"));
+  });
+
   test('takes over from an application that runs without the option', async () => {
     const dir = backgroundDirectory();
     const owner = await Opener.open({ dir });

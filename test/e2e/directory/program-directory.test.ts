@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, chownSync, existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
 import { builtLibrary } from '../../support/built-library.ts';
@@ -103,8 +103,21 @@ describe('the tools with --dir', () => {
     expect(await skein('cli', '--dir', dir, 'INCR', 'n')).toEqual({ code: 0, text: '1\n' });
     expect(readdirSync(dir)).toEqual(files);
     for (const words of [['health'], ['backup', join(newDirectory(), 'dump.rdb')], ['tune', '--live']])
-      expect(await skein(...words, '--dir', dir)).toEqual({ code: 1, text: expect.stringContaining('no server runs') });
+      expect(await skein(...words, '--dir', dir)).toEqual({
+        code: 1,
+        text: expect.stringMatching(`${basename(dir)}.*no server runs`),
+      });
     expect((await open({ dir })).db.get('n')).toBe('1');
+  });
+
+  test('serve the directory of a stopped program while an application waits for that program', async () => {
+    const dir = newDirectory();
+    const program = await programOn(dir);
+    const application = await Opener.open({ dir, ownerTimeout: 120_000 });
+    await program.stop();
+    for (const n of [1, 2]) expect(await skein('cli', '--dir', dir, 'INCR', 'n')).toEqual({ code: 0, text: `${n}\n` });
+    await programOn(dir, {}, program.port);
+    expect(await application.run("db.get('n')")).toBe('2');
   });
 
   test('run at the same time on a stopped directory', async () => {

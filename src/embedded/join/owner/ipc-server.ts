@@ -44,11 +44,13 @@ const NO_CONFIG_SET: ConfigSet = async () =>
   'the skein program that serves it has its own configuration, so omit the option or change that configuration';
 
 const SAME_THREAD = 'another copy of skein-server has it open in this thread, so synchronous calls would deadlock';
+const IN_CLI = 'skein cli has it open, and this process cannot take over';
 
 /** What the IPC server tells an owner without an application: a background process, or `skein cli`. */
 export interface BackgroundEvents {
   /**
-   * If true, no process is admitted, because it would inherit settings that nobody has chosen. It replaces the server.
+   * If true, no process is admitted, because it would inherit settings that nobody has chosen. It replaces the server
+   * if it can take over.
    */
   readonly givesWay?: boolean;
   /** Called when a process or a tool has come or gone, with the number of those that are connected. */
@@ -242,7 +244,10 @@ export class IpcServer {
         : 'it is in use by an incompatible version of skein-server';
     if (typeof proved === 'string') return sendMessage(socket, { kind: 'refusal', text: proved });
     if (proved.thread === THIS_THREAD) return sendMessage(socket, { kind: 'refusal', text: SAME_THREAD });
-    if (this.background?.givesWay) return this.background.onReplace();
+    if (this.background?.givesWay)
+      return proved.startedMs > 0
+        ? this.background.onReplace()
+        : sendMessage(socket, { kind: 'refusal', text: IN_CLI });
     this.whenServing(socket, (served) => this.host.watch(this.admit(socket, proved, served)));
     socket.on('drain', () => this.joiners.has(socket) && this.enter(() => this.sendWelcomes()));
     for (let message: ToOwner | null; (message = await nextMessage<ToOwner>(socket)) && !socket.writableNeedDrain;) {
