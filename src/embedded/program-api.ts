@@ -16,7 +16,7 @@ import type { ServerSettings } from './server-settings.ts';
  * });
  */
 export interface ServerOptions extends ServerSettings {
-  /** Called with each line of the server log. By default nothing is logged, unless `logfile` is set. */
+  /** Called with each line of the server log, unless `logfile` is set. With neither, nothing is logged. */
   log?: (line: string) => void;
   /**
    * Runs the server on a dedicated worker thread, so that it keeps serving clients while your code blocks the event
