@@ -2,6 +2,7 @@
  * The application of reloads.ts. A request updates a session with node-redis, counts with ioredis, and adds a BullMQ
  * job, which the application also processes. It uses the server at REDIS_URL, or else a background server in ./data.
  */
+import cluster from 'node:cluster';
 import { createServer as createHttpServer } from 'node:http';
 import { createRequire } from 'node:module';
 import { Server } from 'node:net';
@@ -34,5 +35,12 @@ const http = createHttpServer((request, response) =>
   ),
 );
 http.listen(Number(process.env['PORT']), '127.0.0.1', () => process.send?.('ready'));
+
+/** Disconnects first, so that a connection that is on its way to this worker goes to another one. */
+function exit(): void {
+  if (cluster.worker?.isConnected()) cluster.worker.disconnect().on('disconnect', () => process.exit());
+  else process.exit();
+}
+
 for (const signal of ['SIGINT', 'SIGTERM'])
-  process.on(signal, () => Server.prototype.close.call(http, () => worker.close().then(() => process.exit())));
+  process.on(signal, () => Server.prototype.close.call(http, () => worker.close().then(exit)));

@@ -1,4 +1,5 @@
 /** One HTTP worker of the shop. All workers open the same directory, and so share one background server. */
+import cluster from 'node:cluster';
 import { createServer as createHttpServer, type IncomingMessage } from 'node:http';
 import { Server } from 'node:net';
 import { createServer } from 'skein-server';
@@ -37,6 +38,12 @@ const http = createHttpServer((request, response) => {
 });
 http.listen(Number(process.env.PORT ?? 3000), '127.0.0.1', () => process.send?.('ready'));
 
+// Disconnect before the exit, so that a connection that is on its way to this worker goes to another one.
+function exit(): void {
+  if (cluster.worker?.isConnected()) cluster.worker.disconnect().on('disconnect', () => process.exit());
+  else process.exit();
+}
+
 // PM2 sends SIGINT before a reload or a stop. In Node.js 26, http.close() also drops the accepted connections whose
 // request has not been read yet. The close() of net.Server waits for them.
-process.on('SIGINT', () => Server.prototype.close.call(http, () => process.exit()));
+process.on('SIGINT', () => Server.prototype.close.call(http, exit));
