@@ -17,6 +17,7 @@ import { COMMANDS } from '../../features/list.ts';
 import type { PsyncReply } from '../../features/replication/psync-client.ts';
 import type { Args } from '../../resp/args.ts';
 import { redisVersionOf } from '../../storage/keyspace/rdb/dialects.ts';
+import { describeAddress } from '../cli/server-link.ts';
 import { counted } from '../migrate/migrate-screen.ts';
 import type { Peer } from '../migrate/peer.ts';
 import { BackupError, type SyncLink } from '../transfer/sync-link.ts';
@@ -28,7 +29,6 @@ import type { ArchiveWriter } from './archive-writer.ts';
 import { type FollowOptions, shellWord } from './backup-options.ts';
 import type { Records } from './segment-file.ts';
 import {
-  addressOf,
   contentText,
   isMaster,
   isOlderThan,
@@ -98,7 +98,7 @@ export class ArchiveSession {
 
   constructor(deps: SessionDeps) {
     this.deps = deps;
-    this.address = addressOf(deps.source.endpoint);
+    this.address = describeAddress(deps.source.endpoint);
   }
 
   private readonly warn = (text: string): void => this.deps.log(`WARNING: ${this.address}: ${text}`);

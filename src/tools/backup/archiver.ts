@@ -4,6 +4,7 @@ import { repeat } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { Claims } from '../../server/persistence/directory-claim.ts';
 import { DamageError } from '../../storage/files/damage.ts';
+import { describeAddress } from '../cli/server-link.ts';
 import type { Endpoint } from '../migrate/migrate-options.ts';
 import { MigrateError, Peer } from '../migrate/peer.ts';
 import { BackupError, type SyncLink } from '../transfer/sync-link.ts';
@@ -12,7 +13,7 @@ import { timeText } from './archive-files.ts';
 import { ArchiveSession, type Probe } from './archive-session.ts';
 import { ArchiveWriter } from './archive-writer.ts';
 import type { FollowOptions } from './backup-options.ts';
-import { addressOf, isMaster, openSyncLink } from './source-snapshot.ts';
+import { isMaster, openSyncLink } from './source-snapshot.ts';
 import { pauseUnlessAborted, type ToolHost } from './tool-host.ts';
 
 const RETRY_MS = 500;
@@ -102,10 +103,10 @@ class Archiver {
     const { host, archive, options, log } = this;
     if (archive.isAheadOfClock) archive.followClock();
     // If no server can be used, the error is that of the first.
-    this.address = addressOf(this.sources[0]);
+    this.address = describeAddress(this.sources[0]);
     const askedMs = host.realClock.wallMs();
     const source = await chooseSource(host, this.sources, archive.end?.id);
-    this.address = addressOf(source.endpoint);
+    this.address = describeAddress(source.endpoint);
     try {
       for (const warning of await warningsAbout(source)) this.warnOnce(`${this.address}: ${warning}`);
       const link = (this.link = await openSyncLink(host, source.endpoint));
@@ -206,7 +207,7 @@ function openInTime(host: ToolHost, source: Endpoint): Promise<Peer> {
   const opened = Peer.open('source', source, [source.password], host);
   return new Promise((resolve, reject) => {
     const timer = host.after(CONNECT_TIMEOUT_MS, () => {
-      reject(new BackupError(`The source at ${addressOf(source)} does not answer`));
+      reject(new BackupError(`The source at ${describeAddress(source)} does not answer`));
       opened.then((peer) => peer.close(), reject);
     });
     opened.then(resolve, reject).finally(() => timer.close());

@@ -30,9 +30,6 @@ export function isOlderThan(info: InfoFields, { id, offset }: StreamPoint): bool
   return info.get('master_replid') === id && offset < Number(info.get('master_repl_offset'));
 }
 
-/** Returns the socket or `host:port` of a server. */
-export const addressOf = ({ socket, host, port }: Endpoint): string => socket || `${host}:${port}`;
-
 /** Connects to the source. Throws BackupError. */
 export async function openSyncLink(host: ToolHost, source: Endpoint): Promise<SyncLink> {
   const socket = await openSocket(source, host.network).catch((error: Error) => {
