@@ -51,6 +51,13 @@ const ALWAYS_LOADED: Readonly<Record<string, RegExp>> = {
 const EARLY = /[\\/](env[\\/][a-z-]+|supervisor|worker-count|settings-parser)\.ts$/;
 
 /**
+ * Modules that the main program needs before it re-executes itself (src/main.ts). They get the smallest chunk, because
+ * whatever is loaded by then is compiled without the cache, and is loaded again afterwards.
+ */
+const BEFORE_RE_EXEC =
+  /[\\/]env[\\/](compile-cache|descriptors[\\/]inherited|libc-tunables|notify-socket|re-exec|runtime)\.ts$/;
+
+/**
  * Returns a plugin that omits feature modules that this entry point's thread never loads. Features import
  * `<name>-main.ts` only on the main thread and `<name>-worker.ts` only on workers; other threads import neither. The
  * main program needs both, because `skein cli --dir` can run an embedded server.
@@ -110,12 +117,12 @@ function groupsOf(entry: string) {
       { name: 'features', test: /[\\/]features[\\/]list\.ts$/ },
     ];
   const test = ALWAYS_LOADED[entry];
-  return test === undefined
-    ? []
-    : [
-        { name: 'early', test: EARLY, priority: 1 },
-        { name: 'core', test },
-      ];
+  if (test === undefined) return [];
+  return [
+    ...(entry === 'src/main' ? [{ name: 'before-re-exec', test: BEFORE_RE_EXEC, priority: 2 }] : []),
+    { name: 'early', test: EARLY, priority: 1 },
+    { name: 'core', test },
+  ];
 }
 
 /** Writes files into a directory that does not exist yet. */

@@ -1,9 +1,10 @@
 /** A failed startup prints one line with the reason, exits with status 1 and changes no files. */
+import { execFileSync } from 'node:child_process';
 import { appendFileSync, existsSync, globSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { planted } from '../../support/planted-server.ts';
-import { serverUnderTest } from '../../support/server-command.ts';
+import { SKEIN, serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, ServerProcess, type StartOptions } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { describeSkein, lastIncrement } from '../crash/data-files.ts';
@@ -23,6 +24,25 @@ describeSkein('a server that cannot re-execute itself', () => {
       /Skein could not re-execute itself and continues without its startup tuning: .*EACCES/,
     );
     expect(await (await server.connect()).call('PING')).toBe('PONG');
+  });
+});
+
+describeSkein('the bundled server', () => {
+  test('loads almost none of its code before it re-executes itself', () => {
+    const counter = `
+      let bytes = 0;
+      process.getBuiltinModule('node:module').registerHooks({
+        load: (url, context, next) => {
+          const loaded = next(url, context);
+          bytes += loaded.source?.length ?? 0;
+          return loaded;
+        },
+      });
+      process.execve = () => process.exit(void console.log(bytes));`;
+    const args = ['--import', `data:text/javascript,${encodeURIComponent(counter)}`, ...SKEIN.args, '--version'];
+    const bytes = Number(execFileSync(process.execPath, args, { env: {}, encoding: 'utf8' }));
+    expect(bytes).toBeGreaterThan(0);
+    expect(bytes).toBeLessThan(32 * 1024);
   });
 });
 
