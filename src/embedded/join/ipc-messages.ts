@@ -51,7 +51,9 @@ export interface Proved {
   readonly settings: ExplicitSettings;
   /** Set if the joiner has been welcomed before. `settings` are then those of that welcome. */
   readonly previous?: Pick<Welcome, 'token' | 'changes'>;
-  /** When the joiner started, as Unix time in ms. It is 0 if the joiner would not take over. */
+  /** False for a tool, for the owner itself, and for a joiner that lacks the permissions or waits for the program. */
+  readonly canTakeOver: boolean;
+  /** When the joiner started, as Unix time in ms. */
   readonly startedMs: number;
   /** For a background owner: the joiner's `idleTimeout`, and whether it has the option `log`. */
   readonly idleTimeoutMs?: number;

@@ -293,9 +293,9 @@ export class LinkThread {
     const proof = proofPath(location, nonce);
     // Create the file exclusively, because the owner has chosen its name and may have put a symbolic link there.
     files.close(files.open(proof, OPEN.create));
-    const canSucceed =
+    const canTakeOver =
       this.lock === null && this.welcome?.owner !== 'program' && this.host.missingPermission(location) === null;
-    const wishes = { startedMs: canSucceed ? this.host.startedMs() : 0, idleTimeoutMs, wantsLog };
+    const wishes = { canTakeOver, startedMs: this.host.startedMs(), idleTimeoutMs, wantsLog };
     sendMessage(socket, { kind: 'proved', thread, settings: this.settings, previous: this.previous, ...wishes });
     for (;;) {
       this.mayPing = true;
@@ -325,10 +325,10 @@ export class LinkThread {
     // The program's configuration is nothing for a later owner.
     if (welcome.owner !== 'program') this.settings = welcome.settings;
     this.previous = welcome.owner === 'program' ? undefined : { token: welcome.token, changes: welcome.changes };
-    const obstacle = this.hasJoined || welcome.owner === 'program' ? null : host.missingPermission(data.location);
-    if (obstacle !== null)
+    const obstacle = welcome.owner === 'program' ? null : host.missingPermission(data.location);
+    if (obstacle === null && this.replaces(welcome)) return;
+    if (obstacle !== null && !this.hasJoined)
       this.warn('SKEIN_OWNER_TIMEOUT', `calls will fail when its owner exits, because ${obstacle}`);
-    else if (this.replaces(welcome)) return;
     this.hasJoined = true;
     this.notifyProgram({ kind: 'joined', endpoint, welcome, host: url.host, port: url.port });
     for (const run of this.waiting) run(endpoint);

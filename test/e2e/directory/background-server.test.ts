@@ -1,6 +1,6 @@
 /** Tests the option `background`, with which the owner of a directory outlives the application. */
 import { once } from 'node:events';
-import { cpSync, globSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, cpSync, globSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { Redis } from 'ioredis';
@@ -161,6 +161,33 @@ describe('a background server', () => {
     newer.child.kill('SIGCONT');
     await waitUntil('the newer server', async () => (await readInfo()).includes(`skein_version:${SKEIN_VERSION}`));
     expect(await newer.run("db.get('n')")).toBe(await older.run("db.get('n')"));
+  });
+
+  test.runIf(process.getuid?.() === 0)('is not closed by a newer package that could not start another', async () => {
+    const dir = backgroundDirectory();
+    const [older, guest] = [await Opener.start(await libraryOfVersion('0.0.9')), await Opener.start()];
+    chownSync(dir, 0, 65534);
+    chmodSync(dir, 0o775);
+    await older.run('process.umask(0o002), process.setgid(65534)');
+    await older.open({ dir, ...BACKGROUND });
+    const pid = await serverPidOf(dir);
+    // Load the library's code while its files are readable.
+    await guest.open({ dir });
+    await guest.run('server.close()');
+    await guest.run('process.setgroups([]), process.setgid(65534), process.setuid(65534)');
+    await guest.open({ dir, ...BACKGROUND });
+    // Each change of a limit sends the joiners a new welcome. The second arrives after any answer to the first.
+    for (const megabytes of [2, 1]) {
+      await older.run(`db.async.call('CONFIG', 'SET', 'proto-max-bulk-len', '${megabytes}mb')`);
+      const write = `db.set('k', 'x'.repeat(${megabytes * 2 ** 20 + 1}))`;
+      await waitUntil('the new limit', () =>
+        guest.run(write).then(
+          () => false,
+          () => true,
+        ),
+      );
+    }
+    expect(await guest.run("db.call('INFO', 'server')")).toContain(`process_id:${pid}\r\n`);
   });
 
   test('takes over from an application that runs without the option', async () => {

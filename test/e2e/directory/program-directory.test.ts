@@ -120,6 +120,22 @@ describe('the tools with --dir', () => {
     expect(await application.run("db.get('n')")).toBe('2');
   });
 
+  test.runIf(process.getuid?.() === 0)(
+    'tell an OS user who may not write the AOF why they cannot load it',
+    async () => {
+      const [dir, guest] = [newDirectory(), await Opener.start()];
+      await (await open({ dir })).close();
+      chmodSync(dir, 0o755);
+      // Load the CLI's code while its files are readable.
+      const source = new URL('../../../src/tools/cli/stopped-directory.ts', import.meta.url);
+      await guest.run(`import('${source}').then((module) => void (globalThis.cli = module))`);
+      await guest.run('process.setgroups([]), process.setgid(65534), process.setuid(65534)');
+      await expect(guest.run(`cli.whileServing(${JSON.stringify(dir)}, async () => 0)`)).rejects.toThrow(
+        `skein cli cannot open it: this OS user may not write the files in ${join(dir, 'appendonlydir')}`,
+      );
+    },
+  );
+
   test('run at the same time on a stopped directory', async () => {
     const dir = newDirectory();
     await (await open({ dir })).close();

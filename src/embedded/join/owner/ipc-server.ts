@@ -70,6 +70,7 @@ interface Served {
 
 /** A process that has been admitted. */
 interface Joiner {
+  readonly canTakeOver: boolean;
   readonly startedMs: number;
   readonly wantsLog: boolean;
   lastWelcome: Welcome | null;
@@ -245,9 +246,7 @@ export class IpcServer {
     if (typeof proved === 'string') return sendMessage(socket, { kind: 'refusal', text: proved });
     if (proved.thread === THIS_THREAD) return sendMessage(socket, { kind: 'refusal', text: SAME_THREAD });
     if (this.background?.givesWay)
-      return proved.startedMs > 0
-        ? this.background.onReplace()
-        : sendMessage(socket, { kind: 'refusal', text: IN_CLI });
+      return proved.canTakeOver ? this.background.onReplace() : sendMessage(socket, { kind: 'refusal', text: IN_CLI });
     this.whenServing(socket, (served) => this.host.watch(this.admit(socket, proved, served)));
     socket.on('drain', () => this.joiners.has(socket) && this.enter(() => this.sendWelcomes()));
     for (let message: ToOwner | null; (message = await nextMessage<ToOwner>(socket)) && !socket.writableNeedDrain;) {
@@ -273,7 +272,8 @@ export class IpcServer {
     else if (!socket.destroyed) {
       this.hasInherited ||= late !== undefined;
       for (const text of verdict.warnings) sendMessage(socket, { kind: 'warning', text });
-      this.joiners.set(socket, { startedMs: proved.startedMs, wantsLog: proved.wantsLog === true, lastWelcome: null });
+      const { canTakeOver, startedMs, wantsLog = false } = proved;
+      this.joiners.set(socket, { canTakeOver, startedMs, wantsLog, lastWelcome: null });
       if (proved.idleTimeoutMs !== undefined) this.background?.onIdleTimeout(proved.idleTimeoutMs);
     }
     this.enter(() => {
@@ -299,7 +299,8 @@ export class IpcServer {
       pollsSockets: joinHost.canPollSockets(),
     };
     const common = { token: this.token, ...inherited, host, port, password, limits, ...facts };
-    const youngest = [...this.joiners.values()].sort((a, b) => a.startedMs - b.startedMs).at(-1);
+    const candidates = [...this.joiners.values()].filter((joiner) => joiner.canTakeOver);
+    const youngest = candidates.sort((a, b) => a.startedMs - b.startedMs).at(-1);
     for (const [socket, joiner] of this.joiners) {
       const welcome: Welcome = { kind: 'welcome', ...common, isSuccessor: joiner === youngest };
       if (socket.writableNeedDrain || isDeepStrictEqual(welcome, joiner.lastWelcome)) continue;
