@@ -44,6 +44,14 @@ const MAX_MESSAGE_BYTES = 1024 * 1024;
 /** The limit for the messages that contain RuntimeChanges. It is the capacity of the log of ACL users. */
 export const MAX_CHANGES_BYTES = 256 * 1024 * 1024;
 
+/** What the owner needs to choose its successor. */
+export interface Candidacy {
+  /** The joiner's package version. */
+  readonly version: string;
+  /** When the joiner started, as Unix time in ms. */
+  readonly startedMs: number;
+}
+
 export interface Proved {
   readonly kind: 'proved';
   /** THIS_THREAD of the joining application. */
@@ -51,10 +59,8 @@ export interface Proved {
   readonly settings: ExplicitSettings;
   /** Set if the joiner has been welcomed before. `settings` are then those of that welcome. */
   readonly previous?: Pick<Welcome, 'token' | 'changes'>;
-  /** False for a tool, for the owner itself, and for a joiner that lacks the permissions or waits for the program. */
-  readonly canTakeOver: boolean;
-  /** When the joiner started, as Unix time in ms. */
-  readonly startedMs: number;
+  /** Absent for a tool, for the owner itself, and for a joiner that may not write the AOF. */
+  readonly candidacy?: Candidacy;
   /** For a background owner: the joiner's `idleTimeout`, and whether it has the option `log`. */
   readonly idleTimeoutMs?: number;
   readonly wantsLog?: boolean;
@@ -81,8 +87,8 @@ export interface Welcome {
   readonly settings: ExplicitSettings;
   readonly changes: RuntimeChanges;
   /**
-   * True for the most recently started joiner. It should become the next owner, because a rolling reload replaces it
-   * last, if at all.
+   * True for the candidate with the newest package, which would replace any other's background server. Among equals it
+   * is the most recently started one, because a rolling reload replaces that last, if at all.
    */
   readonly isSuccessor: boolean;
   readonly host: string;
@@ -102,6 +108,8 @@ export type FromOwner =
   | Welcome
   | { kind: 'prove'; nonce: string; secret: string }
   | { kind: 'pong' | 'gateway' | 'admitted' | 'loading' | 'leaving' }
+  /** From `skein cli`, instead of a welcome: it closes its server if the joiner answers with `replace`. */
+  | { kind: 'offer' }
   | { kind: 'warning' | 'log'; text: string }
   | { kind: 'refusal'; text: string };
 

@@ -187,9 +187,8 @@ export class LinkThread {
     const { settings, previous } = this;
     // A takeover would keep the program from starting again.
     if (this.welcome?.owner === 'program') return;
-    const obstacle = this.welcome === null ? null : this.host.missingPermission(location);
-    if (obstacle !== null) return this.onRefusal(`${location.dir}: ${obstacle}`);
-    const start = this.trustsOwners ? { settings, previous, warnings: [] } : await this.inheritFromUntrusted();
+    // Before the first welcome, a missing permission must not end the attempts to join.
+    const start = this.welcome === null ? { settings, previous, warnings: [] } : await this.planTakeover();
     if ('refusal' in start) return this.onRefusal(`${location.dir}: ${start.refusal}`);
     const lock = this.isEnding ? null : this.host.lockOwnership(location);
     if (lock === null) return;
@@ -210,6 +209,15 @@ export class LinkThread {
     if (idleTimeoutMs === undefined) await this.runServer(lock, inheritance);
     else await this.startBackground(lock, inheritance, idleTimeoutMs);
     this.isLoading = false;
+  }
+
+  /** Returns the settings with which this process would start the server, or why it cannot take over. */
+  private async planTakeover() {
+    const { settings, previous, welcome, host, data } = this;
+    const refusal =
+      welcome?.owner === 'program' ? 'this process waits for the skein program' : host.missingPermission(data.location);
+    if (refusal !== null) return { refusal };
+    return this.trustsOwners ? { settings, previous, warnings: [] } : this.inheritFromUntrusted();
   }
 
   private async inheritFromUntrusted() {
@@ -293,9 +301,9 @@ export class LinkThread {
     const proof = proofPath(location, nonce);
     // Create the file exclusively, because the owner has chosen its name and may have put a symbolic link there.
     files.close(files.open(proof, OPEN.create));
-    const canTakeOver =
-      this.lock === null && this.welcome?.owner !== 'program' && this.host.missingPermission(location) === null;
-    const wishes = { canTakeOver, startedMs: this.host.startedMs(), idleTimeoutMs, wantsLog };
+    const isCandidate = this.lock === null && this.host.missingPermission(location) === null;
+    const candidacy = isCandidate ? { version: SKEIN_VERSION, startedMs: this.host.startedMs() } : undefined;
+    const wishes = { candidacy, idleTimeoutMs, wantsLog };
     sendMessage(socket, { kind: 'proved', thread, settings: this.settings, previous: this.previous, ...wishes });
     for (;;) {
       this.mayPing = true;
@@ -303,6 +311,11 @@ export class LinkThread {
       // The owner normally removes the proof file, but it may have exited before doing so.
       if (message === null) removeQuietly(files, proof);
       if (message === null || message.kind === 'refusal') return message;
+      if (message.kind === 'offer') {
+        const start = await this.planTakeover();
+        if ('refusal' in start) return { kind: 'refusal', text: `skein cli has it open, and ${start.refusal}` };
+        sendMessage(socket, { kind: 'replace' });
+      }
       this.heartbeat.recordActivity();
       if (message.kind === 'welcome') await this.onWelcome(this.endpoint ?? { address, token: message.token }, message);
       else if (message.kind === 'warning') this.warn('SKEIN_OPTION_NOT_APPLIED', message.text);
@@ -325,9 +338,9 @@ export class LinkThread {
     // The program's configuration is nothing for a later owner.
     if (welcome.owner !== 'program') this.settings = welcome.settings;
     this.previous = welcome.owner === 'program' ? undefined : { token: welcome.token, changes: welcome.changes };
-    const obstacle = welcome.owner === 'program' ? null : host.missingPermission(data.location);
-    if (obstacle === null && this.replaces(welcome)) return;
-    if (obstacle !== null && !this.hasJoined)
+    if (await this.replaces(welcome)) return;
+    const obstacle = this.hasJoined || welcome.owner === 'program' ? null : host.missingPermission(data.location);
+    if (obstacle !== null)
       this.warn('SKEIN_OWNER_TIMEOUT', `calls will fail when its owner exits, because ${obstacle}`);
     this.hasJoined = true;
     this.notifyProgram({ kind: 'joined', endpoint, welcome, host: url.host, port: url.port });
@@ -339,11 +352,12 @@ export class LinkThread {
    * Asks an older background server to close, also one that an older process has started after a kill. Returns true if
    * this process waits for that.
    */
-  private replaces({ owner, version, token }: Welcome): boolean {
+  private async replaces({ owner, version, token }: Welcome): Promise<boolean> {
     if (token === this.replacedToken) return true;
     const isOlder = owner === 'background' && isNewer(SKEIN_VERSION, version);
     if (!isOlder) this.replacements = 0;
     if (!isOlder || this.data.idleTimeoutMs === undefined || this.replacements === MAX_REPLACEMENTS) return false;
+    if ('refusal' in (await this.planTakeover())) return false;
     this.replacements++;
     this.replacedToken = token;
     sendMessage(this.control!, { kind: 'replace' });

@@ -63,13 +63,7 @@ async function prove(socket: net.Socket, proof: string): Promise<void> {
     if (!hasCode(error, 'EACCES', 'EPERM', 'EROFS')) throw error;
     throw new DirectoryError('refused', 'joining its server requires write access to the directory');
   }
-  sendMessage(socket, {
-    kind: 'proved',
-    thread: THIS_THREAD,
-    settings: [],
-    canTakeOver: false,
-    startedMs: performance.timeOrigin,
-  });
+  sendMessage(socket, { kind: 'proved', thread: THIS_THREAD, settings: [] });
   const answer = await nextMessage<FromOwner>(socket);
   removeQuietly(systemFiles, proof);
   if (answer?.kind === 'loading') throw new DirectoryError('loading', 'its server is loading its data');

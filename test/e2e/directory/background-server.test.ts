@@ -163,6 +163,32 @@ describe('a background server', () => {
     expect(await newer.run("db.get('n')")).toBe(await older.run("db.get('n')"));
   });
 
+  test('is started again by the newest package, even if an older one has started later', async () => {
+    const dir = backgroundDirectory();
+    const newer = await Opener.open({ dir, ...BACKGROUND });
+    const older = await Opener.start(await libraryOfVersion('0.0.9'));
+    await older.open({ dir, ...BACKGROUND });
+    // Only the process that starts the next server reports the kill.
+    const listen = "void (globalThis.codes = [], process.on('warning', ({ code }) => codes.push(code)))";
+    for (const opener of [older, newer]) await opener.run(listen);
+    const pid = (await serverPidOf(dir))!;
+    process.kill(pid, 'SIGKILL');
+    await exitOf(pid);
+    for (const opener of [older, newer]) await opener.run("db.async.get('k')");
+    expect([await older.run('codes'), await newer.run('codes')]).toEqual([[], ['SKEIN_SERVER_FAILED']]);
+  });
+
+  test('is not closed by a newer package that lacks its aclfile', async () => {
+    const dir = backgroundDirectory();
+    const aclfile = join(dir, 'users.acl');
+    writeFileSync(aclfile, '');
+    chmodSync(dir, 0o775);
+    const older = await Opener.start(await libraryOfVersion('0.0.9'));
+    await older.open({ dir, ...BACKGROUND, aclfile });
+    const pid = await serverPidOf(dir);
+    expect(pidOf(await open({ dir }))).toBe(pid);
+  });
+
   test.runIf(process.getuid?.() === 0)('is not closed by a newer package that could not start another', async () => {
     const dir = backgroundDirectory();
     const [older, guest] = [await Opener.start(await libraryOfVersion('0.0.9')), await Opener.start()];

@@ -1,7 +1,7 @@
 /** Tests how the library and the tools reach a server through its directory. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, chownSync, existsSync, readdirSync } from 'node:fs';
+import { chmodSync, chownSync, existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
@@ -118,6 +118,18 @@ describe('the tools with --dir', () => {
     for (const n of [1, 2]) expect(await skein('cli', '--dir', dir, 'INCR', 'n')).toEqual({ code: 0, text: `${n}\n` });
     await programOn(dir, {}, program.port);
     expect(await application.run("db.get('n')")).toBe('2');
+  });
+
+  test('serve a directory while a process waits that lacks the aclfile to take over', async () => {
+    const dir = newDirectory();
+    const aclfile = join(dir, 'users.acl');
+    writeFileSync(aclfile, '');
+    chmodSync(dir, 0o775);
+    const owner = await Opener.open({ dir, aclfile });
+    await Opener.open({ dir, ownerTimeout: 120_000 });
+    await owner.run('server.close()');
+    const answer = await skein('cli', '--dir', dir, '-r', '5', '-i', '0.3', 'INCR', 'n');
+    expect(answer).toEqual({ code: 0, text: '1\n2\n3\n4\n5\n' });
   });
 
   test.runIf(process.getuid?.() === 0)(

@@ -18,7 +18,9 @@ import { relay } from '../../adapters/relay.ts';
 import { makeOwnClient } from '../../db/own-client.ts';
 import { SIZE_SETTINGS, type SizeLimits } from '../../db/request-size.ts';
 import type { SkeinServer } from '../../program-api.ts';
+import { isNewer } from '../background/background-option.ts';
 import {
+  type Candidacy,
   type FromOwner,
   MAX_CHANGES_BYTES,
   nextMessage,
@@ -44,7 +46,6 @@ const NO_CONFIG_SET: ConfigSet = async () =>
   'the skein program that serves it has its own configuration, so omit the option or change that configuration';
 
 const SAME_THREAD = 'another copy of skein-server has it open in this thread, so synchronous calls would deadlock';
-const IN_CLI = 'skein cli has it open, and this process cannot take over';
 
 /** What the IPC server tells an owner without an application: a background process, or `skein cli`. */
 export interface BackgroundEvents {
@@ -70,10 +71,15 @@ interface Served {
 
 /** A process that has been admitted. */
 interface Joiner {
-  readonly canTakeOver: boolean;
-  readonly startedMs: number;
+  readonly candidacy: Candidacy | undefined;
   readonly wantsLog: boolean;
   lastWelcome: Welcome | null;
+}
+
+/** Sorts the successor last (see `Welcome.isSuccessor`). */
+function byPrecedence(a: Candidacy, b: Candidacy): number {
+  if (a.version === b.version) return a.startedMs - b.startedMs;
+  return isNewer(a.version, b.version) ? 1 : -1;
 }
 
 /**
@@ -245,12 +251,12 @@ export class IpcServer {
         : 'it is in use by an incompatible version of skein-server';
     if (typeof proved === 'string') return sendMessage(socket, { kind: 'refusal', text: proved });
     if (proved.thread === THIS_THREAD) return sendMessage(socket, { kind: 'refusal', text: SAME_THREAD });
-    if (this.background?.givesWay)
-      return proved.canTakeOver ? this.background.onReplace() : sendMessage(socket, { kind: 'refusal', text: IN_CLI });
-    this.whenServing(socket, (served) => this.host.watch(this.admit(socket, proved, served)));
+    const givesWay = this.background?.givesWay;
+    if (givesWay) sendMessage(socket, { kind: 'offer' });
+    else this.whenServing(socket, (served) => this.host.watch(this.admit(socket, proved, served)));
     socket.on('drain', () => this.joiners.has(socket) && this.enter(() => this.sendWelcomes()));
     for (let message: ToOwner | null; (message = await nextMessage<ToOwner>(socket)) && !socket.writableNeedDrain;) {
-      if (message.kind === 'replace' && this.joiners.has(socket)) this.background?.onReplace();
+      if (message.kind === 'replace' && (givesWay || this.joiners.has(socket))) this.background?.onReplace();
       sendMessage(socket, { kind: 'pong' });
       // Retry the deferred requests, in case a shutdown has failed since the last ping and the server is serving again.
       this.enter(() => this.serveWaiting());
@@ -272,8 +278,8 @@ export class IpcServer {
     else if (!socket.destroyed) {
       this.hasInherited ||= late !== undefined;
       for (const text of verdict.warnings) sendMessage(socket, { kind: 'warning', text });
-      const { canTakeOver, startedMs, wantsLog = false } = proved;
-      this.joiners.set(socket, { canTakeOver, startedMs, wantsLog, lastWelcome: null });
+      const { candidacy, wantsLog = false } = proved;
+      this.joiners.set(socket, { candidacy, wantsLog, lastWelcome: null });
       if (proved.idleTimeoutMs !== undefined) this.background?.onIdleTimeout(proved.idleTimeoutMs);
     }
     this.enter(() => {
@@ -299,10 +305,10 @@ export class IpcServer {
       pollsSockets: joinHost.canPollSockets(),
     };
     const common = { token: this.token, ...inherited, host, port, password, limits, ...facts };
-    const candidates = [...this.joiners.values()].filter((joiner) => joiner.canTakeOver);
-    const youngest = candidates.sort((a, b) => a.startedMs - b.startedMs).at(-1);
+    const candidates = [...this.joiners.values()].flatMap((joiner) => joiner.candidacy ?? []);
+    const successor = candidates.sort(byPrecedence).at(-1) ?? null;
     for (const [socket, joiner] of this.joiners) {
-      const welcome: Welcome = { kind: 'welcome', ...common, isSuccessor: joiner === youngest };
+      const welcome: Welcome = { kind: 'welcome', ...common, isSuccessor: joiner.candidacy === successor };
       if (socket.writableNeedDrain || isDeepStrictEqual(welcome, joiner.lastWelcome)) continue;
       sendMessage(socket, (joiner.lastWelcome = welcome));
     }
