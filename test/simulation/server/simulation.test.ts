@@ -35,6 +35,8 @@ test('the fixed seeds pass, replay byte for byte, and reach every topology, feat
     expect(report.failure?.text, `npm run simulate -- --seed ${seed}`).toBeUndefined();
     const reached = reachedStates(report);
     missing = (missing ?? requiredStates(runner.catalog!)).filter((name) => !reached.has(name));
+    // CI takes a long silence for a stuck test.
+    console.log(`seed ${seed}: ${missing.length} states are missing`);
   }
   expect(missing).toEqual([]);
 }, 900_000);
