@@ -10,7 +10,7 @@ import { SeedRunner } from './seed-runner.ts';
 /** These seeds reach all required states in little time. `--report` prints such a list. */
 const CHOSEN_SEEDS = [
   800756, 800788, 800792, 800803, 800810, 800813, 800816, 800831, 800846, 800847, 800859, 800881, 800882, 800904,
-  800920, 800921, 800949, 800958, 800960,
+  800920, 800921, 800949, 800958, 0, 1, 8, 9, 12, 17, 18,
 ];
 /** If a change of the server or of a generator makes them miss a state, these run until nothing is missing. */
 const OTHER_SEEDS = Array.from({ length: 512 }, (_, seed) => seed).filter((seed) => seed % 8 < 4 || isCalm(seed));
