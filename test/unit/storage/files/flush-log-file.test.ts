@@ -6,6 +6,7 @@ import { expect, test, vi } from 'vitest';
 import { ERRNO } from '../../../../src/env/files.ts';
 import { applyCommitLog, commitLogPath, readFlushLog } from '../../../../src/storage/files/commit-log-file.ts';
 import { readFileLine } from '../../../../src/storage/files/journal-file.ts';
+import { BLOCK_BYTES } from '../../../../src/storage/journal/flush-log.ts';
 import { GLOBAL, JOURNAL_STATE, POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
 import { THRESHOLDS } from '../../../../src/thresholds.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
@@ -29,13 +30,13 @@ function flush(world: JournalWorld, shards: readonly number[], key: string, valu
   return world.files.writes - before;
 }
 
-/** Returns the states in which a kill can leave the files during `run`, with whole and half writes. */
+/** Returns the states in which a kill can leave the files during `run`, with whole writes and half of their data. */
 function killsDuring(files: MemoryFiles, run: () => void): MemoryFiles[] {
   const states: MemoryFiles[] = [];
   const { writeAt } = files;
   files.writeAt = (fd, buf, offset, length, position) => {
     states.push(files.clone());
-    writeAt.call(files, fd, buf, offset, length >> 1, position);
+    writeAt.call(files, fd, buf, offset, buf.subarray(offset, offset + length).findLastIndex(Boolean) >> 1, position);
     states.push(files.clone());
     return writeAt.call(files, fd, buf, offset, length, position);
   };
@@ -81,6 +82,19 @@ test('a full log is filed, and so is a log that a large flush would overtake', (
   expect(writes.filter((count) => count > 1)).toHaveLength(2);
   flush(world, [1], 'b', 'x'.repeat(100_000));
   expect(afterKill(world)).toEqual(['', 'b', ''].map((last) => 'a'.repeat(400) + last));
+});
+
+test('a write completes each block that it begins, so that the kernel need not read the block', () => {
+  const world = withLog();
+  const writes = vi.spyOn(world.files, 'writeAt');
+  for (const [n, bytes] of [1, 1, 1000, 1, 1000, 1300, 1300, 1].entries()) flush(world, ALL, `${n}`, 'x'.repeat(bytes));
+  let begunBytes = 0;
+  for (const [, , , length, position] of writes.mock.calls) {
+    const end = position! + length;
+    if (end > begunBytes) expect((begunBytes = end) % BLOCK_BYTES).toBe(0);
+  }
+  expect([writes.mock.calls.length, begunBytes]).toEqual([8, 4 * BLOCK_BYTES]);
+  expect(afterKill(world)).toEqual(ALL.map(() => '01234567'));
 });
 
 test('a kill at any point of a filing, or of the recovery after it, loses nothing', () => {
