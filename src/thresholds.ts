@@ -126,7 +126,7 @@ export const THRESHOLDS = {
   loggedCommitBytes: 256 * 1024,
   /** The size of the commit log. A commit that does not fit syncs the shards' files instead. */
   commitLogBytes: 2 ** 20,
-  /** The size of the flush log, a multiple of 4,096. A full one is written to the shards' files. */
+  /** The size of the flush log. A full one is written to the shards' files. */
   flushLogBytes: 512 * 1024,
   /**
    * The record bytes that a flush may put into the flush log, for each write that it saves and in total. Writing more a

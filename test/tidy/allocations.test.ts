@@ -48,7 +48,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/server/net/uring/uring-queue.ts': 2,
   'src/storage/files/commit-log-file.ts': 1,
   'src/storage/files/flush-log-file.ts': 3,
-  'src/storage/journal/flush-log.ts': 1,
+  'src/storage/journal/log-blocks.ts': 1,
   'src/storage/keyspace/rdb/rdb-stream-reader.ts': 1,
   'src/storage/keyspace/slot-index.ts': 1,
   'src/storage/types/sets/set-value.ts': 1,

@@ -16,12 +16,6 @@ const MAX_REPORTED = 256;
  * A worker counts as contended if more than this fraction of its commands found a busy latch or went through a ring.
  */
 const CONTENDED_SHARE = 0.0002;
-/**
- * By how much maintenance may raise the reported utilization above the lower of the last two reports, which makes 0.02
- * per second. Only lasting maintenance should start a worker: until V8 has compiled the new worker's code, its clients
- * wait longer than they do for a mass expiry.
- */
-const RISE_BY_MAINTENANCE = 0.004;
 
 /** Adds up the time that each connection of a worker spends in quanta, and turns it into load reports. */
 export class LoadMeter {
@@ -39,8 +33,6 @@ export class LoadMeter {
   private quantumMs = 0;
   /** The time of background work since the last report. */
   private backgroundMs = 0;
-  /** The utilization in the last two reports, oldest first. */
-  private recentBusy = [0, 0];
   private counted = { cycles: 0, activeMs: 0 };
 
   constructor(counters: Float64Array, transport: Pick<Transport, 'waitedMs' | 'waits'>, machine: Machine) {
@@ -59,7 +51,7 @@ export class LoadMeter {
 
   /**
    * Records time spent on maintenance. Load reports leave that time out, because maintenance takes a share of the time
-   * whatever the clients need.
+   * whatever the clients need. The utilization is that of the remaining time.
    */
   recordBackground(ms: number): void {
     this.backgroundMs += ms;
@@ -93,8 +85,7 @@ export class LoadMeter {
     const elapsedMs = activeMs + now.idleMs - last.idleMs;
     const backgroundMs = Math.min(this.backgroundMs, activeMs);
     this.backgroundMs = 0;
-    const busy = this.utilization(activeMs - backgroundMs, backgroundMs, elapsedMs);
-    this.recentBusy = [this.recentBusy[1], busy];
+    const busy = (activeMs - backgroundMs) / Math.max(elapsedMs - backgroundMs, Number.EPSILON);
     const quantaMs = active.reduce((sum, { session }) => sum + session.traffic.busyMs, 0);
     const movable = [];
     let local = 0;
@@ -108,13 +99,6 @@ export class LoadMeter {
     }
     const isContended = now.contended - last.contended > (now.commands - last.commands) * CONTENDED_SHARE;
     return { busy, cpu: (now.cpuMs - last.cpuMs) / elapsedMs, isContended, active: active.length, local, movable };
-  }
-
-  /** Returns the clients' share of the time that maintenance has left, within the limit of RISE_BY_MAINTENANCE. */
-  private utilization(clientMs: number, backgroundMs: number, elapsedMs: number): number {
-    const shareOf = (ms: number): number => clientMs / Math.max(ms, Number.EPSILON);
-    const limit = Math.max(shareOf(elapsedMs), Math.min(...this.recentBusy) + RISE_BY_MAINTENANCE);
-    return Math.min(shareOf(elapsedMs - backgroundMs), limit);
   }
 
   private totals(): typeof this.last {

@@ -16,9 +16,10 @@
  * Invariant 3: only the thread that holds GLOBAL.round uses the log.
  */
 import { crc32 } from 'node:zlib';
-import { errnoOf, type Files, readFully, writeFully } from '../../env/files.ts';
+import { errnoOf, type Files, readFully } from '../../env/files.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
 import { GLOBAL, GLOBAL_F64, type JournalMemory, type JournalWords } from './journal-memory.ts';
+import { logBuffer, writeToLog } from './log-blocks.ts';
 
 /**
  * Bytes older than this are not committed through the log. The kernel may have failed to write them back and discarded
@@ -74,11 +75,11 @@ export class CommitLog {
       Atomics.store(i32, GLOBAL.commitLogWanted, 1);
     const start = f64[GLOBAL_F64.commitLogEnd];
     if (this.fd < 0 || start + bytes > THRESHOLDS.commitLogBytes) return false;
-    const buf = (this.buf ??= Buffer.allocUnsafeSlow(THRESHOLDS.loggedCommitBytes));
+    const buf = (this.buf ??= logBuffer(THRESHOLDS.loggedCommitBytes));
     try {
       let at = 0;
       for (const shard of shards) at = this.readEntry(words[shard], ends[shard], buf, at);
-      writeFully(this.files, this.fd, buf, bytes, THRESHOLDS.flushLogBytes + start);
+      writeToLog(this.files, this.fd, buf, bytes, THRESHOLDS.flushLogBytes + start);
     } catch (error) {
       Atomics.store(i32, GLOBAL.commitLogErrno, errnoOf(error));
       return false;

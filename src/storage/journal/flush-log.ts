@@ -15,10 +15,11 @@
  * Invariant 3: only the thread that holds GLOBAL.flush uses the log.
  */
 import { crc32 } from 'node:zlib';
-import { errnoOf, type Files, writeFully } from '../../env/files.ts';
+import { errnoOf, type Files } from '../../env/files.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
 import type { BatchWriter } from './batch-writer.ts';
 import { GLOBAL, GLOBAL_F64 } from './journal-memory.ts';
+import { logBuffer, writeToLog } from './log-blocks.ts';
 
 export const PASS_MAGIC = Buffer.from('SKF1', 'latin1');
 /** The size of a section's length, and that of its checksum. */
@@ -27,17 +28,6 @@ export const FIELD_BYTES = 4;
 export const ORIGIN = { anchorShard: 0, anchorEnd: 4, shards: 12 } as const;
 export const SHARD_ORIGIN = { salt: 0, fileBytes: 4, position: 12, safe: 20, bytes: 28 } as const;
 export const MEMBER = { shard: 0, length: 1, bytes: 5 } as const;
-/** The usual size of a file system's blocks. */
-export const BLOCK_BYTES = 4096;
-
-/**
- * Returns the length of a write of `bytes` at `offset`, extended to the end of a block that it begins. Otherwise the
- * kernel would first read that block from the disk if it has left the page cache, and all clients would wait.
- */
-function paddedBytes(offset: number, bytes: number): number {
-  const blockEnd = Math.ceil((offset + bytes) / BLOCK_BYTES) * BLOCK_BYTES;
-  return blockEnd - BLOCK_BYTES < offset ? bytes : blockEnd - offset;
-}
 
 /** Appends epochs to the flush log, on whichever thread runs a joint flush. */
 export class FlushLog {
@@ -86,7 +76,7 @@ export class FlushLog {
    */
   append(files: Files, members: Uint8Array, count: number): boolean {
     const { i32 } = this;
-    const buf = (this.buf ??= Buffer.allocUnsafeSlow(this.fieldBytes + THRESHOLDS.loggedFlushBytes + BLOCK_BYTES));
+    const buf = (this.buf ??= logBuffer(this.fieldBytes + THRESHOLDS.loggedFlushBytes));
     const offset = i32[GLOBAL.flushLogEnd];
     const start = offset === 0 ? this.writeOrigin(buf) : 0;
     let at = start + FIELD_BYTES;
@@ -98,10 +88,8 @@ export class FlushLog {
       at += MEMBER.bytes + length;
     }
     const bytes = this.endSection(buf, start, at);
-    const padded = paddedBytes(offset, bytes);
-    if (padded > bytes) buf.fill(0, bytes, padded);
     try {
-      writeFully(files, i32[GLOBAL.commitLog] - 1, buf, padded, offset);
+      writeToLog(files, i32[GLOBAL.commitLog] - 1, buf, bytes, offset);
     } catch (error) {
       Atomics.store(i32, GLOBAL.commitLogErrno, errnoOf(error));
       return false;

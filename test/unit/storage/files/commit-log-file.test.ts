@@ -11,6 +11,8 @@ import { readFileLine } from '../../../../src/storage/files/journal-file.ts';
 import { GroupCommit } from '../../../../src/storage/journal/group-commit.ts';
 import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';
 import { POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
+import { BLOCK_BYTES } from '../../../../src/storage/journal/log-blocks.ts';
+import { THRESHOLDS } from '../../../../src/thresholds.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 import { incrementPath, JournalWorld, placeIn } from './journal-world.ts';
 
@@ -59,6 +61,13 @@ test('a commit of several shards requests a commit log, and later commits sync o
   ]);
   expect(again.warnings).toEqual([expect.stringContaining('restored from')]);
   expect(again.files.exists(commitLogPath(world.place))).toBe(false);
+});
+
+test('the first commit writes a whole block, so that the kernel need not read it', () => {
+  const world = withLog();
+  const writes = vi.spyOn(world.files, 'writeAt');
+  commit(world, ALL, 'a');
+  expect(writes.mock.lastCall?.slice(3)).toEqual([BLOCK_BYTES, THRESHOLDS.flushLogBytes]);
 });
 
 test('many commits of a single shard also request a commit log', () => {
