@@ -21,7 +21,7 @@ import { untilRewritten } from '../support/server-data.ts';
 
 /** The arguments of memtier_benchmark. Its ratio is SET:GET, by default 1:10. */
 const LOADS = {
-  'its defaults': '',
+  "memtier's defaults": '',
   "the tuning guide's load": '-t 2 -c 25 --pipeline 16 -d 256',
   'SET and GET without pipelines': '-t 1 -c 50 --ratio 1:1 -d 100',
   'SET in pipelines of 16': '-t 1 -c 50 --pipeline 16 --ratio 1:0 -d 100',
@@ -47,8 +47,12 @@ const { values } = parseArgs({
   },
 });
 const rounds = positiveNumber('rounds', values.rounds);
-const seconds = positiveNumber('seconds', values.seconds);
-const isChosen = (title: string): boolean => new RegExp(values.only).test(title);
+/** memtier_benchmark takes only whole seconds. */
+const seconds = Math.ceil(positiveNumber('seconds', values.seconds));
+const loads = Object.entries(LOADS).filter(([title]) => title.match(values.only));
+const paths = HTTP_PATHS.filter((path) => path.match(values.only));
+if (loads.length + paths.length === 0)
+  throw new Error(`--only matches none of: ${[...Object.keys(LOADS), ...HTTP_PATHS].join('; ')}`);
 if (!isInstalled(MEMTIER)) throw new Error(`this benchmark needs ${MEMTIER} on the PATH`);
 
 const specs = await chooseServers(values);
@@ -144,11 +148,8 @@ async function addHttpTable(paths: readonly string[]): Promise<void> {
 page.add(
   '',
   'New servers with their default settings and `appendonly yes`, with automatic rewrites and without snapshots, run one load after another.',
-  `Each load has ${WARM_UP_SECONDS} s of warm-up. Medians of ${rounds} alternating rounds of ${seconds} s. \`bench/server/first-look.ts\` has the arguments of each load.`,
+  `Each load has ${WARM_UP_SECONDS} s of warm-up, and at most ${KEYS.toLocaleString('en')} keys. Medians of ${rounds} alternating rounds of ${seconds} s. \`bench/server/first-look.ts\` has the arguments of each load.`,
 );
-const loads = Object.entries(LOADS).filter(([title]) => isChosen(title));
-const paths = HTTP_PATHS.filter(isChosen);
-if (loads.length + paths.length === 0) throw new Error(`no load matches ${values.only}`);
 if (loads.length > 0) await addMemtierTable(loads);
 if (paths.length > 0) await addHttpTable(paths);
 page.save();
