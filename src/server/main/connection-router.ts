@@ -23,7 +23,7 @@ const REPORT_VALID_MS = 2.5 * ROUND_MS;
  * thousands of busy connections a turn takes many rounds. If it counted as idle meanwhile, it would get even more.
  */
 const LONGEST_TURN_MS = 5000;
-const IDLE: LoadReport = { busy: 0, cpu: 0, isContended: false, active: 0, local: 0, movable: [] };
+const IDLE: LoadReport = { busy: 0, cpu: 0, maintenance: 0, isContended: false, active: 0, local: 0, movable: [] };
 /** Below this total utilization one worker is sufficient, so the machine's idle cores are not measured. */
 const LIGHT_LOAD = 0.3;
 /** Below this total utilization, clients would hardly notice that a worker has to share its core. */
@@ -179,7 +179,8 @@ export class ConnectionRouter {
     const busy = sum('busy');
     const sharesCores = busy > LIGHT_LOAD && sum('local') * 2 > sum('active');
     const hasJob = this.deps.hasBackgroundJob();
-    const unlimited = { busy, cores: UNLIMITED, backgroundCores: 0, spareCores: UNLIMITED };
+    const maintenance = busy === 0 ? 0 : reports.reduce((total, one) => total + one.busy * one.maintenance, 0) / busy;
+    const unlimited = { busy, maintenance, cores: UNLIMITED, backgroundCores: 0, spareCores: UNLIMITED };
     if (!sharesCores && !hasJob) return unlimited;
     const { idle, own } = this.deps.coreUse(nowMs);
     if (!sharesCores) return { ...unlimited, spareCores: Math.max(idle, this.deps.workerLimit() - own) };
@@ -189,6 +190,7 @@ export class ConnectionRouter {
     // The CPU time of this process's other threads counts as available for the workers that serve. Most of it is V8's
     // compiler, which is active for a while when a worker is added.
     const spareCores = hasJob ? idle : UNLIMITED;
-    return { busy: busy * current, cores: own + idle, backgroundCores: Math.max(0, own - sum('cpu')), spareCores };
+    const backgroundCores = Math.max(0, own - sum('cpu'));
+    return { busy: busy * current, maintenance, cores: own + idle, backgroundCores, spareCores };
   }
 }

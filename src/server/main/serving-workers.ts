@@ -36,12 +36,21 @@ const LATCH_TO_JOIN = 0.75;
 const LATCH_TO_LEAVE = 0.85;
 /** For how many rounds a worker stays that was removed because of a latch, and had to be added again. */
 const ROUNDS_AFTER_RETURN = 600;
+/**
+ * For this many rounds, maintenance adds no worker: only the clients' share of the whole time counts. Until V8 has
+ * compiled a new worker's code, its clients wait much longer than they do for a mass expiry.
+ */
+const ROUNDS_OF_BURST = 150;
+/** A round belongs to a burst if maintenance takes more than this fraction of the time. */
+const BURST_SHARE = 0.1;
 const ROUNDS_TO_GROW = 2;
 const ROUNDS_TO_SHRINK = 10;
 
 export interface Demand {
   /** The sum of the utilizations of all workers. */
   readonly busy: number;
+  /** The fraction of the workers' time that maintenance takes. `busy` refers to the remaining time. */
+  readonly maintenance: number;
   /** The number of cores that the workers can use without competing with their own clients; may be Infinity. */
   readonly cores: number;
   /** The part of `cores` that the other threads of this process use. */
@@ -65,6 +74,8 @@ export class ServingWorkers {
   private hasLeftLatch = false;
   /** The number of rounds until a worker may be removed because of a latch again. */
   private roundsToStay = 0;
+  /** The recent rounds with much maintenance minus those without, from 0 to twice ROUNDS_OF_BURST. */
+  private burstRounds = 0;
 
   /** Updates `count`, once per round. `max` is the number of workers that are in service or may start. */
   update(demand: Demand, max: number): void {
@@ -74,6 +85,8 @@ export class ServingWorkers {
     const free = demand.cores - demand.backgroundCores;
     this.freeCores = demand.busy < this.count * BUSY ? [] : [...this.freeCores, free].slice(-ROUNDS_FOR_IDLE_CORE);
     this.roundsToStay = Math.max(0, this.roundsToStay - 1);
+    const burstRounds = this.burstRounds + (demand.maintenance > BURST_SHARE ? 1 : -1);
+    this.burstRounds = Math.min(Math.max(0, burstRounds), 2 * ROUNDS_OF_BURST);
     const latch = this.latches.toSorted((a, b) => a - b)[this.latches.length >> 1];
     const isSettled = this.latches.length === ROUNDS_TO_SHRINK;
     if (isSettled && latch >= LATCH_TO_LEAVE && this.count > 1 && this.roundsToStay === 0)
@@ -96,13 +109,14 @@ export class ServingWorkers {
   }
 
   /** Returns the number of workers that this round asks for. `latch` is null if no worker may be added. */
-  private request({ busy, cores, backgroundCores, spareCores }: Demand, latch: number | null): number {
+  private request({ busy, maintenance, cores, backgroundCores, spareCores }: Demand, latch: number | null): number {
     const { count, freeCores } = this;
     const free = freeCores.reduce((sum, one) => sum + one, 0) / ROUNDS_FOR_IDLE_CORE;
     const usable = Math.max(cores - backgroundCores - CORE_TO_JOIN, free - IDLE_CORE_TO_JOIN);
     const capacity = Math.floor(1 + Math.min(usable, count + spareCores - CORE_TO_JOIN));
+    const load = this.burstRounds > ROUNDS_OF_BURST ? busy : busy * (1 - maintenance);
     // By the utilization law, the latch would be saturated with busy / latch workers.
-    if (latch !== null && busy >= count * BUSY && capacity > count)
+    if (latch !== null && load >= count * BUSY && capacity > count)
       return Math.min(capacity, Math.max(count + 1, Math.floor(busy / latch)));
     return Math.max(1, Math.min(count, Math.ceil(busy / RELAXED), Math.floor(cores + 1 - CORE_TO_STAY)));
   }

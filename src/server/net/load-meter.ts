@@ -98,7 +98,9 @@ export class LoadMeter {
       traffic.busyMs = 0;
     }
     const isContended = now.contended - last.contended > (now.commands - last.commands) * CONTENDED_SHARE;
-    return { busy, cpu: (now.cpuMs - last.cpuMs) / elapsedMs, isContended, active: active.length, local, movable };
+    const cpu = (now.cpuMs - last.cpuMs) / elapsedMs;
+    const maintenance = backgroundMs / Math.max(elapsedMs, Number.EPSILON);
+    return { busy, cpu, maintenance, isContended, active: active.length, local, movable };
   }
 
   private totals(): typeof this.last {

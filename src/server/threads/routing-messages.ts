@@ -19,6 +19,8 @@ export interface LoadReport {
   /** Fractions of the elapsed time, from 0 to 1: the worker's event loop utilization, and its CPU time. */
   readonly busy: number;
   readonly cpu: number;
+  /** The fraction of the elapsed time that maintenance took. `busy` refers to the remaining time. */
+  readonly maintenance: number;
   /** True if a significant share of the worker's commands encountered busy latches or went through a ring. */
   readonly isContended: boolean;
   /** The number of connections that have run commands, and how many of them have clients on this machine. */

@@ -21,7 +21,7 @@ function round(clients: Client[], serving: number, isContended = true): number {
   const reports = countsOf(clients).map((active, at) => {
     const movable = clients.map((client, id) => ({ ...client, id })).filter(({ worker }) => worker === at);
     const busy = movable.reduce((sum, { load }) => sum + load, 0);
-    return { busy, cpu: busy, isContended, active, local: 0, movable };
+    return { busy, cpu: busy, maintenance: 0, isContended, active, local: 0, movable };
   });
   const moves = planMoves(
     reports,
@@ -92,11 +92,12 @@ describe('moving connections between workers', () => {
 });
 
 describe('serving workers', () => {
-  /** Returns the number of serving workers after each phase. A phase is [rounds, busy, cores, latch, background]. */
-  function countsAfter(...phases: [number, number, number, number?, number?][]): number[] {
+  /** Returns the count after each phase, which is [rounds, busy, cores, latch, background, maintenance]. */
+  function countsAfter(...phases: [number, number, number, number?, number?, number?][]): number[] {
     const serving = new ServingWorkers();
-    return phases.map(([rounds, busy, cores, latch = 0, backgroundCores = 0]) => {
-      for (let i = 0; i < rounds; i++) serving.update({ busy, cores, latch, backgroundCores, spareCores: Infinity }, 8);
+    return phases.map(([rounds, busy, cores, latch = 0, backgroundCores = 0, maintenance = 0]) => {
+      for (let i = 0; i < rounds; i++)
+        serving.update({ busy, maintenance, cores, latch, backgroundCores, spareCores: Infinity }, 8);
       return serving.count;
     });
   }
@@ -105,6 +106,24 @@ describe('serving workers', () => {
     expect(countsAfter([1, 1, 99], [1, 1, 99], [9, 1.5, 99], [1, 1.5, 99], [50, 2.2, 99], [10, 0, 99])).toEqual([
       1, 8, 8, 3, 3, 1,
     ]);
+  });
+
+  test('increase for maintenance only when it lasts, also with a lighter round in between', () => {
+    const rounds = (count: number, busy = 1, maintenance = 0.5): Parameters<typeof countsAfter>[0] => [
+      count,
+      busy,
+      2,
+      0,
+      0,
+      maintenance,
+    ];
+    expect(countsAfter(rounds(140), rounds(1, 0.3, 0), rounds(10), rounds(3))).toEqual([1, 1, 1, 2]);
+    expect(countsAfter(rounds(9000, 0.5), rounds(300, 0.5, 0), rounds(140))).toEqual([1, 1, 1]);
+    expect(countsAfter(rounds(2, 1, 0.15))).toEqual([2]);
+  });
+
+  test('stay while maintenance takes half of their time', () => {
+    expect(countsAfter([2, 1, 99], [100, 8, 99, 0, 0, 0.5])).toEqual([8, 8]);
   });
 
   test('do not increase while one latch is nearly always held', () => {
@@ -161,7 +180,7 @@ test('a connection that has moved keeps its home shard until it uses other shard
 
 test('a newly added worker gets the connections that use its shards', () => {
   const movable = [0, 1, 2, 3].map((id) => ({ id, load: 0.25, home: id }));
-  const idle = { busy: 0, cpu: 0, isContended: false, active: 0, local: 0, movable: [] };
+  const idle = { busy: 0, cpu: 0, maintenance: 0, isContended: false, active: 0, local: 0, movable: [] };
   const moves = planMoves([{ ...idle, busy: 1, active: 4, movable }, idle], 2, [0, 1, 0, 1]);
   expect(moves.map(({ id }) => id)).toEqual([1, 3]);
 });

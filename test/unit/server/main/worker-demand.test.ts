@@ -61,7 +61,7 @@ function growthWith(connections: number, inService: number, limit: number, latch
     const active = Math.floor(connections / busyWorkers);
     const movable = Array.from({ length: fixed ? 0 : active }, (_, id) => ({ id, home: -1, load: 1 / active }));
     for (let worker = 0; worker < busyWorkers; worker++)
-      router.recordReport(worker, { busy: 1, cpu: 1, isContended: false, active, local: 0, movable });
+      router.recordReport(worker, { busy: 1, cpu: 1, maintenance: 0, isContended: false, active, local: 0, movable });
     router.tick();
     asked.add(router.wanted);
     owners.inService = Math.max(owners.inService, router.wanted);
@@ -122,7 +122,15 @@ test('thousands of connections spread evenly, although their worker reports only
       // Each connection takes half a millisecond per turn.
       turnEndsMs[worker] = nowMs + ids.size / 2;
       const movable = [...ids].slice(0, 256).map((id) => ({ id, home: -1, load: 1 / ids.size }));
-      router.recordReport(worker, { busy: 1, cpu: 1, isContended: false, active: ids.size, local: 0, movable });
+      router.recordReport(worker, {
+        busy: 1,
+        cpu: 1,
+        maintenance: 0,
+        isContended: false,
+        active: ids.size,
+        local: 0,
+        movable,
+      });
     }
     router.tick();
     owners.inService = Math.max(owners.inService, router.wanted);
@@ -154,7 +162,16 @@ function mostServing(cores: number, busyRounds: number): number {
   router.canMove = true;
   let most = 0;
   for (; round < 30; round++) {
-    if (isBusy()) router.recordReport(0, { busy: 1, cpu: 1, isContended: false, active: 50, local: 50, movable: [] });
+    if (isBusy())
+      router.recordReport(0, {
+        busy: 1,
+        cpu: 1,
+        maintenance: 0,
+        isContended: false,
+        active: 50,
+        local: 50,
+        movable: [],
+      });
     else router.recordReport(0, null);
     router.tick();
     most = Math.max(most, router.serving);
@@ -167,7 +184,7 @@ test('a worker is added only if local clients leave a core free, and not during 
 });
 
 /** Runs a router for five rounds, in which one worker has the utilization `busy` and `idle` of four cores are idle. */
-function routerAfter({ busy = 1, idle = 0, others = 0, local = 0, hasJob = true }): ConnectionRouter {
+function routerAfter({ maintenance = 0, busy = 1, idle = 0, others = 0, local = 0, hasJob = true }): ConnectionRouter {
   let nowMs = 0;
   const router = new ConnectionRouter({
     settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
@@ -184,7 +201,7 @@ function routerAfter({ busy = 1, idle = 0, others = 0, local = 0, hasJob = true 
   });
   router.canMove = true;
   for (; nowMs < 500; nowMs += 100) {
-    router.recordReport(0, { busy, cpu: busy, isContended: false, active: 50, local, movable: [] });
+    router.recordReport(0, { busy, cpu: busy, maintenance, isContended: false, active: 50, local, movable: [] });
     router.tick();
   }
   return router;
@@ -202,6 +219,11 @@ test('without a snapshot, only local clients make a new worker wait for the core
 
 test('during a snapshot, unrelated programs do not keep workers from serving remote clients', () => {
   expect(routerAfter({ others: 2 }).serving).toBe(3);
+});
+
+test('a burst of maintenance adds no worker', () => {
+  const wanted = (maintenance: number) => routerAfter({ maintenance, idle: 3, hasJob: false }).wanted;
+  expect([wanted(0), wanted(0.5)]).toEqual([4, 1]);
 });
 
 test('light connections need one worker', () => {

@@ -7,8 +7,10 @@ import { systemMachine } from '../../../../src/env/machine.ts';
 import type { Connection } from '../../../../src/server/net/connection.ts';
 import { LoadMeter } from '../../../../src/server/net/load-meter.ts';
 
-/** Returns a function that simulates a round of 100 ms with these times, and returns the reported utilization. */
-function meteredRounds(): (clientMs: number, backgroundMs: number) => number | undefined {
+/** Returns a function that simulates a round of 100 ms with these times, and returns a field of its report. */
+function meteredRounds(
+  field: 'busy' | 'maintenance' = 'busy',
+): (clientMs: number, backgroundMs: number) => number | undefined {
   const loop = { active: 0, idle: 0, utilization: 0 };
   const spy = vi.spyOn(performance, 'eventLoopUtilization').mockImplementation(() => loop);
   onTestFinished(() => spy.mockRestore());
@@ -20,13 +22,18 @@ function meteredRounds(): (clientMs: number, backgroundMs: number) => number | u
     loop.idle += 100 - clientMs - backgroundMs;
     if (clientMs > 0) meter.recordQuantum(connection, clientMs);
     meter.recordBackground(backgroundMs);
-    return meter.report()?.busy;
+    return meter.report()?.[field];
   };
 }
 
 test('maintenance neither makes a light load look heavy, nor hides that clients saturate the worker', () => {
   const round = meteredRounds();
   expect([round(20, 0), round(20, 50), round(50, 50), round(20, 0)]).toEqual([0.2, 0.4, 1, 0.2]);
+});
+
+test('a report has the share of maintenance', () => {
+  const round = meteredRounds('maintenance');
+  expect([round(20, 0), round(20, 50)]).toEqual([0, 0.5]);
 });
 
 test('maintenance in a round without commands does not count as the load of the next round', () => {
