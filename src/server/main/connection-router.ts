@@ -117,7 +117,11 @@ export class ConnectionRouter {
       const latest = this.latest.get(worker);
       return latest === undefined || nowMs - latest.atMs > latest.validMs ? IDLE : latest.report;
     });
-    const demand = { ...this.demandOf(reports, nowMs), latch: this.busiestLatch(reports, nowMs) };
+    const demand = {
+      ...this.demandOf(reports, nowMs),
+      latch: this.busiestLatch(reports, nowMs),
+      inService: reports.length,
+    };
     this.isServing = demand.busy >= NOTICEABLE_LOAD;
     this.needed.update(demand, this.ceilingOf(reports));
     if (nowMs < this.settledMs || reports.every((report) => report === IDLE)) return;
@@ -173,7 +177,7 @@ export class ConnectionRouter {
    * No cores are reserved for unrelated programs. A background job keeps the cores that it uses, wherever the clients
    * run.
    */
-  private demandOf(reports: readonly LoadReport[], nowMs: number): Omit<Demand, 'latch'> {
+  private demandOf(reports: readonly LoadReport[], nowMs: number): Omit<Demand, 'latch' | 'inService'> {
     const sum = (field: 'busy' | 'cpu' | 'active' | 'local'): number =>
       reports.reduce((total, report) => total + report[field], 0);
     const busy = sum('busy');

@@ -37,12 +37,10 @@ const LATCH_TO_LEAVE = 0.85;
 /** For how many rounds a worker stays that was removed because of a latch, and had to be added again. */
 const ROUNDS_AFTER_RETURN = 600;
 /**
- * For this many rounds, maintenance adds no worker: only the clients' share of the whole time counts. Until V8 has
+ * For this many rounds, workers that are busy only together with maintenance start no further worker. Until V8 has
  * compiled a new worker's code, its clients wait much longer than they do for a mass expiry.
  */
 const ROUNDS_OF_BURST = 150;
-/** A round belongs to a burst if maintenance takes more than this fraction of the time. */
-const BURST_SHARE = 0.1;
 const ROUNDS_TO_GROW = 2;
 const ROUNDS_TO_SHRINK = 10;
 
@@ -59,6 +57,8 @@ export interface Demand {
   readonly spareCores: number;
   /** The utilization of the busiest latch, from 0 to 1. */
   readonly latch: number;
+  /** The number of workers that can serve without starting a thread. */
+  readonly inService: number;
 }
 
 /** Computes `count`, initially 1, from the demand in recent rounds. It neither starts threads nor moves connections. */
@@ -74,7 +74,10 @@ export class ServingWorkers {
   private hasLeftLatch = false;
   /** The number of rounds until a worker may be removed because of a latch again. */
   private roundsToStay = 0;
-  /** The recent rounds with much maintenance minus those without, from 0 to twice ROUNDS_OF_BURST. */
+  /**
+   * The rounds that were busy only together with maintenance, minus those that were not busy. It rises to twice
+   * ROUNDS_OF_BURST, so that a few light rounds do not restart the delay.
+   */
   private burstRounds = 0;
 
   /** Updates `count`, once per round. `max` is the number of workers that are in service or may start. */
@@ -83,15 +86,18 @@ export class ServingWorkers {
     // Quiet rounds say nothing about the latches of the next load.
     this.latches = demand.busy < RELAXED ? [0] : [...this.latches, demand.latch].slice(-ROUNDS_TO_SHRINK);
     const free = demand.cores - demand.backgroundCores;
-    this.freeCores = demand.busy < this.count * BUSY ? [] : [...this.freeCores, free].slice(-ROUNDS_FOR_IDLE_CORE);
+    const isBusy = demand.busy >= this.count * BUSY;
+    this.freeCores = isBusy ? [...this.freeCores, free].slice(-ROUNDS_FOR_IDLE_CORE) : [];
     this.roundsToStay = Math.max(0, this.roundsToStay - 1);
-    const burstRounds = this.burstRounds + (demand.maintenance > BURST_SHARE ? 1 : -1);
-    this.burstRounds = Math.min(Math.max(0, burstRounds), 2 * ROUNDS_OF_BURST);
+    const isBurst = isBusy && demand.busy * (1 - demand.maintenance) < this.count * BUSY;
+    if (isBurst) this.burstRounds = Math.min(this.burstRounds + 1, 2 * ROUNDS_OF_BURST);
+    else if (!isBusy) this.burstRounds = Math.max(0, this.burstRounds - 1);
+    const isDelayed = isBurst && this.burstRounds <= ROUNDS_OF_BURST && this.count >= demand.inService;
     const latch = this.latches.toSorted((a, b) => a - b)[this.latches.length >> 1];
     const isSettled = this.latches.length === ROUNDS_TO_SHRINK;
     if (isSettled && latch >= LATCH_TO_LEAVE && this.count > 1 && this.roundsToStay === 0)
       return this.change(this.count - Math.ceil(this.count / 4), true);
-    const mayGrow = latch < LATCH_TO_JOIN && (isSettled || !this.hasLeftLatch);
+    const mayGrow = isBusy && !isDelayed && latch < LATCH_TO_JOIN && (isSettled || !this.hasLeftLatch);
     const request = Math.min(this.request(demand, mayGrow ? latch : null), max);
     const requests = (this.requests = [...this.requests, request].slice(-ROUNDS_TO_SHRINK));
     const more = requests.length >= ROUNDS_TO_GROW ? Math.min(...requests.slice(-ROUNDS_TO_GROW)) : 0;
@@ -109,15 +115,13 @@ export class ServingWorkers {
   }
 
   /** Returns the number of workers that this round asks for. `latch` is null if no worker may be added. */
-  private request({ busy, maintenance, cores, backgroundCores, spareCores }: Demand, latch: number | null): number {
+  private request({ busy, cores, backgroundCores, spareCores }: Demand, latch: number | null): number {
     const { count, freeCores } = this;
     const free = freeCores.reduce((sum, one) => sum + one, 0) / ROUNDS_FOR_IDLE_CORE;
     const usable = Math.max(cores - backgroundCores - CORE_TO_JOIN, free - IDLE_CORE_TO_JOIN);
     const capacity = Math.floor(1 + Math.min(usable, count + spareCores - CORE_TO_JOIN));
-    const load = this.burstRounds > ROUNDS_OF_BURST ? busy : busy * (1 - maintenance);
     // By the utilization law, the latch would be saturated with busy / latch workers.
-    if (latch !== null && load >= count * BUSY && capacity > count)
-      return Math.min(capacity, Math.max(count + 1, Math.floor(busy / latch)));
+    if (latch !== null && capacity > count) return Math.min(capacity, Math.max(count + 1, Math.floor(busy / latch)));
     return Math.max(1, Math.min(count, Math.ceil(busy / RELAXED), Math.floor(cores + 1 - CORE_TO_STAY)));
   }
 }

@@ -97,7 +97,7 @@ describe('serving workers', () => {
     const serving = new ServingWorkers();
     return phases.map(([rounds, busy, cores, latch = 0, backgroundCores = 0, maintenance = 0]) => {
       for (let i = 0; i < rounds; i++)
-        serving.update({ busy, maintenance, cores, latch, backgroundCores, spareCores: Infinity }, 8);
+        serving.update({ busy, maintenance, cores, latch, backgroundCores, spareCores: Infinity, inService: 1 }, 8);
       return serving.count;
     });
   }
@@ -120,6 +120,25 @@ describe('serving workers', () => {
     expect(countsAfter(rounds(140), rounds(1, 0.3, 0), rounds(10), rounds(3))).toEqual([1, 1, 1, 2]);
     expect(countsAfter(rounds(9000, 0.5), rounds(300, 0.5, 0), rounds(140))).toEqual([1, 1, 1]);
     expect(countsAfter(rounds(2, 1, 0.15))).toEqual([2]);
+  });
+
+  /** Returns the rounds, up to 1,000, until a saturated worker gets help. `shares` of maintenance repeat. */
+  function roundsUntilHelp(shares: number[], inService: number): number {
+    const serving = new ServingWorkers();
+    const demand = { busy: 1, cores: 2, latch: 0, backgroundCores: 0, spareCores: Infinity, inService };
+    let round = 0;
+    for (; round < 1000 && serving.count === 1; round++)
+      serving.update({ ...demand, maintenance: shares[round % shares.length] }, 2);
+    return round;
+  }
+
+  test('increase within 30 s, whatever the rhythm of maintenance', () => {
+    const rhythms = [[0.5], [0.5, 0.5, 0], [0.5, 0], [0.25, 0], [0.5, 0, 0]];
+    expect(rhythms.map((shares) => roundsUntilHelp(shares, 1))).toEqual([152, 226, 301, 301, 3]);
+  });
+
+  test('include a running worker without waiting for maintenance to end', () => {
+    expect(roundsUntilHelp([0.5], 2)).toBe(2);
   });
 
   test('stay while maintenance takes half of their time', () => {

@@ -184,11 +184,12 @@ test('a worker is added only if local clients leave a core free, and not during 
 });
 
 /** Runs a router for five rounds, in which one worker has the utilization `busy` and `idle` of four cores are idle. */
-function routerAfter({ maintenance = 0, busy = 1, idle = 0, others = 0, local = 0, hasJob = true }): ConnectionRouter {
+function routerAfter({ maintenance = 0, busy = 1, idle = 0, others = 0, local = 0, hasJob = true, inService = 4 }) {
   let nowMs = 0;
+  const movable = Array.from({ length: 50 }, (_, id) => ({ id, home: -1, load: 1 / 50 }));
   const router = new ConnectionRouter({
     settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
-    owners: { inService: 4, ofShard: new Int32Array(1) },
+    owners: { inService, ofShard: new Int32Array(1) },
     counters: new Float64Array(100),
     uptimeMs: () => nowMs,
     coreUse: () => ({ idle, own: 4 - idle - others }),
@@ -201,7 +202,7 @@ function routerAfter({ maintenance = 0, busy = 1, idle = 0, others = 0, local = 
   });
   router.canMove = true;
   for (; nowMs < 500; nowMs += 100) {
-    router.recordReport(0, { busy, cpu: busy, maintenance, isContended: false, active: 50, local, movable: [] });
+    router.recordReport(0, { busy, cpu: busy, maintenance, isContended: false, active: 50, local, movable });
     router.tick();
   }
   return router;
@@ -221,9 +222,10 @@ test('during a snapshot, unrelated programs do not keep workers from serving rem
   expect(routerAfter({ others: 2 }).serving).toBe(3);
 });
 
-test('a burst of maintenance adds no worker', () => {
-  const wanted = (maintenance: number) => routerAfter({ maintenance, idle: 3, hasJob: false }).wanted;
-  expect([wanted(0), wanted(0.5)]).toEqual([4, 1]);
+test('a burst of maintenance starts no worker, but uses those in service', () => {
+  const wanted = (maintenance: number, inService: number) =>
+    routerAfter({ maintenance, inService, idle: 3, hasJob: false }).wanted;
+  expect([wanted(0, 1), wanted(0.5, 1), wanted(0.5, 4)]).toEqual([2, 1, 4]);
 });
 
 test('light connections need one worker', () => {
