@@ -89,10 +89,7 @@ export class ServingWorkers {
     const isBusy = demand.busy >= this.count * BUSY;
     this.freeCores = isBusy ? [...this.freeCores, free].slice(-ROUNDS_FOR_IDLE_CORE) : [];
     this.roundsToStay = Math.max(0, this.roundsToStay - 1);
-    const isBurst = isBusy && demand.busy * (1 - demand.maintenance) < this.count * BUSY;
-    if (isBurst) this.burstRounds = Math.min(this.burstRounds + 1, 2 * ROUNDS_OF_BURST);
-    else if (!isBusy) this.burstRounds = Math.max(0, this.burstRounds - 1);
-    const isDelayed = isBurst && this.burstRounds <= ROUNDS_OF_BURST && this.count >= demand.inService;
+    const isDelayed = this.countBurst(demand, isBusy);
     const latch = this.latches.toSorted((a, b) => a - b)[this.latches.length >> 1];
     const isSettled = this.latches.length === ROUNDS_TO_SHRINK;
     if (isSettled && latch >= LATCH_TO_LEAVE && this.count > 1 && this.roundsToStay === 0)
@@ -105,6 +102,14 @@ export class ServingWorkers {
     if (more > this.count && this.hasLeftLatch) this.roundsToStay = ROUNDS_AFTER_RETURN;
     if (more > this.count || fewer < this.count) this.change(more > this.count ? more : fewer, false);
     else if (demand.busy < RELAXED) this.hasLeftLatch = false;
+  }
+
+  /** Counts this round in `burstRounds`. Returns true if the start of a worker must still wait for the burst to end. */
+  private countBurst({ busy, maintenance, inService }: Demand, isBusy: boolean): boolean {
+    const isBurst = isBusy && busy * (1 - maintenance) < this.count * BUSY;
+    if (isBurst) this.burstRounds = Math.min(this.burstRounds + 1, 2 * ROUNDS_OF_BURST);
+    else if (!isBusy) this.burstRounds = Math.max(0, this.burstRounds - 1);
+    return isBurst && this.burstRounds <= ROUNDS_OF_BURST && this.count >= inService;
   }
 
   private change(count: number, isForLatch: boolean): void {
