@@ -67,7 +67,7 @@ export const RESIDENT_LOADS: Readonly<Record<string, ResidentLoad>> = {
   },
   users: {
     title: 'idle, with 10,000 ACL users, each with a password and three rules',
-    goal: 'previously idle + 259',
+    goal: '',
     async run(server, client) {
       for (let n = 0; n < 10_000; n++)
         await client.must('ACL', 'SETUSER', `user${n}`, 'on', `>secret${n}`, `~app${n}:*`, '+@read', '+set');
