@@ -41,6 +41,8 @@ const ROUNDS_AFTER_RETURN = 600;
  * compiled a new worker's code, its clients wait much longer than they do for a mass expiry.
  */
 const ROUNDS_OF_BURST = 150;
+/** The rounds of a burst that a light round cancels. So bursts add up if they take more than a fifth of the time. */
+const BURST_DECAY = 0.25;
 const ROUNDS_TO_GROW = 2;
 const ROUNDS_TO_SHRINK = 10;
 
@@ -75,8 +77,8 @@ export class ServingWorkers {
   /** The number of rounds until a worker may be removed because of a latch again. */
   private roundsToStay = 0;
   /**
-   * The rounds that were busy only together with maintenance, minus those that were not busy. It rises to twice
-   * ROUNDS_OF_BURST, so that a few light rounds do not restart the delay.
+   * The rounds that were busy only together with maintenance, minus BURST_DECAY for each that was not busy. It rises
+   * to twice ROUNDS_OF_BURST, so that a few light rounds do not restart the delay.
    */
   private burstRounds = 0;
 
@@ -108,7 +110,7 @@ export class ServingWorkers {
   private countBurst({ busy, maintenance, inService }: Demand, isBusy: boolean): boolean {
     const isBurst = isBusy && busy * (1 - maintenance) < this.count * BUSY;
     if (isBurst) this.burstRounds = Math.min(this.burstRounds + 1, 2 * ROUNDS_OF_BURST);
-    else if (!isBusy) this.burstRounds = Math.max(0, this.burstRounds - 1);
+    else if (!isBusy) this.burstRounds = Math.max(0, this.burstRounds - BURST_DECAY);
     return isBurst && this.burstRounds <= ROUNDS_OF_BURST && this.count >= inService;
   }
 

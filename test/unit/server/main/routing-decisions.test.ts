@@ -132,9 +132,25 @@ describe('serving workers', () => {
     return round;
   }
 
-  test('increase within 30 s, whatever the rhythm of maintenance', () => {
+  test('increase within 30 s of saturation, whatever the rhythm of maintenance', () => {
     const rhythms = [[0.5], [0.5, 0.5, 0], [0.5, 0], [0.25, 0], [0.5, 0, 0]];
     expect(rhythms.map((shares) => roundsUntilHelp(shares, 1))).toEqual([152, 226, 301, 301, 3]);
+  });
+
+  test('increase for recurring bursts of maintenance only if they take more than a fifth of the time', () => {
+    const getsHelp = (busyRounds: number, lightRounds: number): boolean => {
+      const cycle: Parameters<typeof countsAfter> = [
+        [busyRounds, 1, 2, 0, 0, 0.25],
+        [lightRounds, 0.75, 2],
+      ];
+      return countsAfter(...Array.from({ length: 200 }, () => cycle).flat()).includes(2);
+    };
+    expect([getsHelp(5, 5), getsHelp(100, 100), getsHelp(100, 300), getsHelp(100, 400)]).toEqual([
+      true,
+      true,
+      true,
+      false,
+    ]);
   });
 
   test('include a running worker without waiting for maintenance to end', () => {
