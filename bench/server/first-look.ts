@@ -46,7 +46,7 @@ const { values } = parseArgs({
     seconds: { type: 'string', default: '1' },
   },
 });
-const rounds = positiveNumber('rounds', values.rounds);
+const rounds = Math.ceil(positiveNumber('rounds', values.rounds));
 /** memtier_benchmark takes only whole seconds. */
 const seconds = Math.ceil(positiveNumber('seconds', values.seconds));
 const loads = Object.entries(LOADS).filter(([title]) => title.match(values.only));

@@ -13,7 +13,7 @@ export function unpackCommit(commit: string): string {
   const directory = mkdtempSync(join(tmpdir(), 'skein-commit-'));
   process.on('exit', () => rmSync(directory, { recursive: true }));
   const archive = join(directory, 'commit.tar');
-  execFileSync('git', ['archive', '--output', archive, commit], { cwd: PROJECT_DIRECTORY });
+  execFileSync('git', ['archive', '--output', archive, commit], { cwd: PROJECT_DIRECTORY, encoding: 'utf8' });
   execFileSync('tar', ['-xf', archive], { cwd: directory });
   symlinkSync(join(PROJECT_DIRECTORY, 'node_modules'), join(directory, 'node_modules'));
   return directory;
