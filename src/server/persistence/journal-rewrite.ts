@@ -14,6 +14,7 @@ import { DamageError } from '../../storage/files/damage.ts';
 import {
   DataSetError,
   type DataSetLocation,
+  hasReplaced,
   obsoleteFiles,
   readShardManifest,
   shardDirectory,
@@ -25,7 +26,7 @@ import { type SaveResult, STOPPED } from '../threads/background-tasks.ts';
 import type { ServerLocation } from './data-directory.ts';
 import { CANNOT_WRITE, type DataFiles, type DataFilesDeps } from './data-files.ts';
 import { AOF_DIRECTORY_CHANGED, claimsOf } from './directory-claim.ts';
-import { NewDataSet } from './new-data-set.ts';
+import { NewDataSet, sweepInBackground } from './new-data-set.ts';
 import type { Cut } from './snapshots.ts';
 
 const GAP_POLL_MS = 2;
@@ -130,6 +131,8 @@ class Rewrite {
     const result = await this.writeBases(cut);
     if (result.errorText !== '') return result.errorText;
     await snapshots.whileRunning(() => this.finish());
+    // A disk error may have left a whole replaced data set, which would otherwise stay until the next start.
+    if (hasReplaced(this.location)) await sweepInBackground(this.deps, this.location);
     this.deps.log.line(
       'notice',
       `Background AOF rewrite finished successfully: ${result.keys} keys, ${result.fileBytes} bytes`,

@@ -286,12 +286,7 @@ export class NewDataSet {
     if (control.isProvisional) await underAllLatchesSoon(access, () => control.discardJournals(files));
     for (const fd of this.fds.splice(0)) closeQuietly(files, fd);
     if (this.changes === 'paused') writePause.release(this);
-    try {
-      await this.step('sweepCreation');
-    } catch (error) {
-      // The next replacement or startup removes the files.
-      if (!(error instanceof DataSetError) && !isSystemError(error)) throw error;
-    }
+    await sweepInBackground(this.deps, this.location);
   }
 
   private get baseName(): string {
@@ -304,5 +299,15 @@ export class NewDataSet {
     ...args: StepArguments<Name>
   ): Promise<ReturnType<DataSetSteps[Name]>> {
     return this.deps.snapshots.background.runStep(this.location, name, args, this.deps.memory);
+  }
+}
+
+/** Removes replaced and incomplete data sets on the background thread, because that can take seconds. */
+export async function sweepInBackground({ snapshots, memory }: DataFilesDeps, location: ServerLocation): Promise<void> {
+  try {
+    await snapshots.background.runStep(location, 'sweepCreation', [], memory);
+  } catch (error) {
+    // The next rewrite, replacement or startup tries again.
+    if (!(error instanceof DataSetError) && !isSystemError(error)) throw error;
   }
 }

@@ -172,6 +172,11 @@ function isHalfMoved(location: DataSetLocation): boolean {
   return findUnmoved(location) !== undefined && !location.files.exists(`${location.directory}/${TOP_MANIFEST}`);
 }
 
+/** Returns true if a replaced data set still waits for its removal. */
+export function hasReplaced({ files, directory }: DataSetLocation): boolean {
+  return files.list(directory).some((name) => name.startsWith(DISCARDED_PREFIX));
+}
+
 /** Removes the leftovers of replaced data sets. Call it only when a complete data set is in place. */
 function sweepReplaced({ files, directory, keepsHistory }: DataSetLocation): void {
   if (keepsHistory?.()) return;
@@ -202,7 +207,7 @@ export function sweepCreation(location: DataSetLocation): void {
     // The data set may have been partly moved. The next creation or startup finishes the move.
     if (isHalfMoved(location)) return;
     sweepUnmoved(location);
-    if (!files.list(directory).some((name) => name.startsWith(DISCARDED_PREFIX))) return;
+    if (!hasReplaced(location)) return;
     // The last sync of the move may have failed.
     files.syncDirectory(directory);
     if (files.exists(`${directory}/${TOP_MANIFEST}`)) sweepReplaced(location);

@@ -263,6 +263,24 @@ describeSkein(`persistence operations in random order (seed ${SEED})`, () => {
     await expectTidy(server);
   });
 
+  test('the next rewrite removes a replaced data set whose removal has failed', async () => {
+    const text = '    // The last sync of the move may have failed.';
+    const failOnce = `if (!files.exists(location.parent + '/failed')) {
+      files.makeDirectory(location.parent + '/failed');
+      throw Object.assign(new Error('EIO: planted'), { code: 'EIO', syscall: 'fsync' });
+    }`;
+    const server = await servers.start({
+      ...planted([{ file: 'src/storage/files/data-set.ts', text, replacement: failOnce + text }]),
+      options: { appendonly: 'yes', save: '', 'enable-debug-command': 'yes' },
+      skeinOptions: { shards: SHARDS },
+    });
+    const client = await server.connect();
+    await client.must('CONFIG', 'SET', 'appendonly', 'no');
+    await settle(server);
+    rmdirSync(join(server.directory, 'failed'));
+    await expectTidy(server);
+  });
+
   if (!WITH_HUNTS) return;
   describe('a planted fault is detected', () => {
     test.each<[string, Commands, ...Plant[]]>([
