@@ -6,6 +6,7 @@ import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
 import { LargeValues } from '../../../../src/engine/api/large-values.ts';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/maintenance/shard-maintenance.ts';
 import { Executor } from '../../../../src/engine/dispatch/run/executor.ts';
+import { EntryApplier } from '../../../../src/features/raft/data/entry-applier.ts';
 import { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { PayloadBuild } from '../../../../src/storage/keyspace/rdb/payload-build.ts';
 import { Values } from '../../../../src/storage/keyspace/values.ts';
@@ -119,7 +120,7 @@ LargeValues.prototype.prepare = function (this: LargeValues, ...call) {
   return isAllocated;
 };
 
-// Other commands run while a value is built in steps, and a log entry's values are built before its first record runs.
+// Other commands run while a value is built in steps.
 const builtBytes = new WeakMap<PayloadBuild, number>();
 const { step } = PayloadBuild.prototype;
 PayloadBuild.prototype.step = function (this: PayloadBuild) {
@@ -128,6 +129,14 @@ PayloadBuild.prototype.step = function (this: PayloadBuild) {
   const bytes = this.ks.arena.liveBytes() - otherBytes;
   builtBytes.set(this, bytes);
   active?.countData(() => bytes);
+};
+
+// All values of a log entry are built before its first record runs, even if its records replace each other's values.
+const { prepare: prepareEntry } = EntryApplier.prototype;
+EntryApplier.prototype.prepare = function (this: EntryApplier, ...call) {
+  const outcome = prepareEntry.apply(this, call);
+  active?.countData(() => this['builds']!.values().reduce((sum, build) => sum + (builtBytes.get(build) ?? 0), 0));
+  return outcome;
 };
 
 // A value can be dropped without ever having had a key.
